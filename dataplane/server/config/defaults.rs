@@ -108,6 +108,7 @@ pub(super) fn materialize() -> Materialize {
         flush_bytes: options.flush_bytes,
         age: options.flush_age,
         age_max: options.materialize.flush_age_max,
+        pack_bytes: options.materialize.pack_bytes,
         snapshot_log_bytes: options.snapshot_log_bytes,
         database_overlay_bytes: options.database.overlay_bytes,
         node_overlay_bytes: options.overlay_node_bytes,

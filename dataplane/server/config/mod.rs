@@ -198,6 +198,8 @@ pub struct Materialize {
     pub age: Duration,
     /// The age up to which a small overlay may wait instead. It equals `age` if that is configured.
     pub age_max: Duration,
+    /// Databases of up to this size are stored together in packs. With 0, each has its own objects.
+    pub pack_bytes: u64,
     /// Writes to a database wait while its overlay has this size.
     pub database_overlay_bytes: u64,
     /// Writes wait while all overlays together have this size. From three quarters of it, the largest
@@ -303,6 +305,7 @@ impl Config {
         options.flush_bytes = self.materialize.flush_bytes;
         options.flush_age = self.materialize.age;
         options.materialize.flush_age_max = self.materialize.age_max;
+        options.materialize.pack_bytes = self.materialize.pack_bytes;
         options.snapshot_log_bytes = self.materialize.snapshot_log_bytes;
         options.archive = self.archive.clone();
         options.cluster = self.cluster.clone();

@@ -172,6 +172,8 @@ struct RawMaterialize {
     #[serde(deserialize_with = "super::size::size")]
     flush_bytes: Option<u64>,
     #[serde(deserialize_with = "super::size::size")]
+    pack_bytes: Option<u64>,
+    #[serde(deserialize_with = "super::size::size")]
     database_overlay_bytes: Option<u64>,
     #[serde(deserialize_with = "super::size::size")]
     node_overlay_bytes: Option<u64>,
@@ -524,6 +526,12 @@ impl RawMaterialize {
                 1 << 20,
             )?,
             node_overlay_bytes: self.node_overlay_bytes.unwrap_or(default.node_overlay_bytes),
+            pack_bytes: match self.pack_bytes {
+                Some(bytes) if bytes > default.pack_bytes => {
+                    return Err(Error::value("materialize.pack_bytes", "must be at most 1MiB"));
+                }
+                bytes => bytes.unwrap_or(default.pack_bytes),
+            },
             age: seconds("materialize.age_seconds", self.age_seconds, default.age)?,
             age_max: seconds("materialize.age_seconds", self.age_seconds, default.age_max)?,
             snapshot_log_bytes: at_least(

@@ -229,6 +229,10 @@ materialize:
   # the age is {age} seconds, and grows to six hours for small changes that the log archive has.
   # age_seconds: {age}
 
+  # Databases of up to this size are stored together in packs, which saves requests. With 0, each
+  # database has objects of its own. At most 1MiB.
+  pack_bytes: 1048576
+
   # Writes to a database wait while its overlay has this size. At least 1MiB and flush_bytes.
   database_overlay_bytes: {overlay}
 

@@ -285,6 +285,24 @@ impl Numbers {
             "Bytes of committed pages that are not yet materialized in the object store",
             node.groups.overlay_bytes(),
         )?;
+        let groups = node.groups.live();
+        let packs = Vec::from_iter(
+            groups
+                .iter()
+                .flat_map(|group| group.catalog.settings::<orion_group::group::Pack>()),
+        );
+        gauge(
+            encoder,
+            "orion_packs",
+            "Packs of small databases that this node's groups have in the object store",
+            packs.len() as u64,
+        )?;
+        gauge(
+            encoder,
+            "orion_pack_bytes",
+            "Bytes of the packs of this node's groups in the object store, including retired ones",
+            packs.iter().map(|pack| pack.bytes).sum::<u64>(),
+        )?;
         gauge(
             encoder,
             "orion_overlay_limit_bytes",

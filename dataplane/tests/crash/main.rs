@@ -58,6 +58,8 @@ const BACKGROUND_POINTS: &[&str] = &[
     "materialize::before_checkpoint",
     "materialize::before_propose",
     "machine::materialized",
+    "pack::before_upload",
+    "pack::before_propose",
     "snapshot::before_write",
     "snapshot::before_rename",
     "snapshot::after_rename",
@@ -77,6 +79,7 @@ async fn acknowledged_commits_survive_a_kill_at_every_step_of_materialization_an
     for point in BACKGROUND_POINTS {
         dies_at(point, 2).await;
     }
+    dies_at("unpack::before_propose", 1).await;
 }
 
 /// The log's own word on what is committed goes with the next append, so the newest entries are applied only

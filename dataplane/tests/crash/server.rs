@@ -69,8 +69,14 @@ impl Server {
     pub async fn live(dir: &Path, run_options: RunOptions<'_>) -> Server {
         let port = free_port([127, 0, 0, 1].into());
         let config = dir.join(format!("{}.yaml", run_options.data));
+        // Without packs, a small database stands in for a large one.
+        let pack_bytes = match run_options.die_at.and_then(|point| point.split_once("::")) {
+            Some(("pack", _)) => 1 << 20,
+            Some(("unpack", _)) => 128 << 10,
+            _ => 0,
+        };
         let text = format!(
-            "data_dir: {data}\nlisten: 127.0.0.1:{port}\nobject_store:\n  url: file://{objects}\nmaterialize:\n  flush_bytes: 65536\n  age_seconds: 1\n  snapshot_log_bytes: 65536\narchive:\n  enabled: {archives}\nlog:\n  filter: warn\n",
+            "data_dir: {data}\nlisten: 127.0.0.1:{port}\nobject_store:\n  url: file://{objects}\nmaterialize:\n  flush_bytes: 65536\n  pack_bytes: {pack_bytes}\n  age_seconds: 1\n  snapshot_log_bytes: 65536\narchive:\n  enabled: {archives}\nlog:\n  filter: warn\n",
             data = dir.join(run_options.data).display(),
             archives = run_options.archives,
             objects = dir

@@ -1,6 +1,6 @@
 //! Encryption at rest, the rotation of its root key, and erasure.
 
-use crate::restore::EAGER;
+use crate::restore::{EAGER, EAGER_BASES};
 use crate::roots::to;
 use crate::site::{Root, Site, eventually, output};
 use orion_api::Code;
@@ -53,14 +53,16 @@ async fn an_erased_database_stays_gone() {
         .site_with("a", 1, &(root.set_root_keys("A") + SOON_LARGE), None)
         .await;
     for database in ["gone", "dropped", "kept"] {
-        site.create(database, 500).await;
+        // Only a database that is too large for a pack shares its objects with a branch.
+        site.create(database, if database == "gone" { 4000 } else { 500 })
+            .await;
         mark(&site, database, MARKER).await;
     }
     let gone = site.database("gone").await;
     site.db("branch gone child").await.expect("a branch");
     let refusal = site.db("drop gone --erase").await.expect_err("it has a branch");
     assert!(refusal.contains("look at child"), "{refusal}");
-    site.owns("gone", 501).await;
+    site.owns("gone", 4001).await;
     assert_eq!(
         kinds(&erase(&site, "child").await),
         [RemainderKind::Copy, RemainderKind::Outside]
@@ -173,7 +175,7 @@ async fn a_plain_standby_stops_when_its_source_is_encrypted() {
 #[tokio::test(flavor = "multi_thread")]
 async fn encryption_begins_when_the_last_member_has_the_key() {
     let root = Root::new().await;
-    let mut site = root.site_with("a", 3, EAGER, None).await;
+    let mut site = root.site_with("a", 3, EAGER_BASES, None).await;
     site.create("app", 100).await;
     mark(&site, "app", EARLIER).await;
     let has_table = async || root.files_with(EARLIER).into_iter().find(is_table).ok_or(());
@@ -335,10 +337,12 @@ async fn every_new_object_asks_for_the_stores_own_encryption() {
     );
     site.start().await;
     site.create("app", 100).await;
+    site.create("large", 4000).await;
     site.materialized().await;
     let mut puts = site.store.take_requests();
     puts.retain(|it| it.starts_with("PUT"));
     assert!(puts.iter().any(|it| it.contains(".sst")));
+    assert!(puts.iter().any(|put| put.contains("/packs/")));
     assert!(
         puts.iter().all(|it| it.ends_with(r#""aws:kms" "alias/orion""#)),
         "{puts:?}"

@@ -589,7 +589,12 @@ async fn create_many(site: &Site) -> Vec<Database> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_takeover_serves_a_requested_database_first() {
     let root = Root::new().await;
-    let (mut a, b) = tokio::join!(member(&root, "a", "off", ""), member(&root, "b", "off", ""));
+    // Such a group adopts nothing, and takes each database like a large one.
+    let without_packs = "materialize: {pack_bytes: 0}\n";
+    let (mut a, b) = tokio::join!(
+        member(&root, "a", "off", ""),
+        member(&root, "b", "off", without_packs)
+    );
     let databases = create_many(&a).await;
     let names = Vec::from_iter(databases.iter().map(|it| it.name.to_string()));
     fail_over(&b, "a", "b").await;
@@ -680,7 +685,7 @@ async fn the_heir_of_a_taker_continues_its_work() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_database_with_lost_pages_holds_up_no_other_in_a_takeover_on_demand() {
     let root = Root::new().await;
-    let flushes = "materialize: {flush_bytes: 65536}\n";
+    let flushes = "materialize: {flush_bytes: 65536, pack_bytes: 0}\n";
     let (mut a, b) = tokio::join!(member(&root, "a", "off", flushes), member(&root, "b", "off", ""));
     let mut databases = create_many(&a).await;
     // The databases with the lowest ids are checked before the takeover begins.

@@ -19,6 +19,7 @@ mod many;
 mod mixed;
 #[path = "../support/mysql.rs"]
 mod mysql;
+mod packs;
 mod pairs;
 mod partition;
 #[path = "../support/postgres.rs"]

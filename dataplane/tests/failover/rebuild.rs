@@ -1,6 +1,6 @@
 //! `orion db verify` and `rebuild` with damaged objects.
 
-use crate::restore::{DIGEST, EAGER};
+use crate::restore::{DIGEST, EAGER_BASES};
 use crate::site::{Root, Site, eventually, name, value};
 use orion_api::admin::OperationId;
 use orion_api::client::SqlOptions;
@@ -22,7 +22,7 @@ fn damage(table: &PathBuf) {
 /// Starts a server with a database that was flushed twice, and damages what the second flush wrote.
 async fn damaged(root: &Root) -> Site {
     // The disk cache would hide the damage from queries.
-    let settings = format!("{EAGER}disk_cache_bytes: 0\n");
+    let settings = format!("{EAGER_BASES}disk_cache_bytes: 0\n");
     let site = root.site_with("us", 1, &settings, None).await;
     site.create("app", 300).await;
     site.materialized().await;

@@ -15,6 +15,9 @@ use tokio::time::sleep;
 
 pub const EAGER: &str = "materialize: {age_seconds: 1}\n";
 
+/// The same without packs, so that a small database stands in for a large one.
+pub const EAGER_BASES: &str = "materialize: {age_seconds: 1, pack_bytes: 0}\n";
+
 /// Differs between any two states of table `t`.
 pub const DIGEST: &str =
     "SELECT count(*) || ':' || total(id * length(filler)) || ':' || total(id * unicode(hex(filler))) FROM t";

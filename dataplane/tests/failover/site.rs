@@ -63,6 +63,8 @@ pub struct Root {
     has_disks: bool,
     /// The disk of the objects, if the servers use them as a `file://` store.
     pub disk: Option<Disk>,
+    /// Whether a takeover adopts databases, however few there are.
+    pub adopts: bool,
     dir: TempDir,
 }
 
@@ -97,6 +99,7 @@ impl Root {
             store: S3Server::serve(1, listener().await, &dir.path().join("s3")).expect("a store"),
             has_disks: Simulation::current().is_some(),
             disk,
+            adopts: false,
             dir,
         }
     }
@@ -222,6 +225,7 @@ impl Root {
                 data,
                 config,
                 child: None,
+                adopts: self.adopts,
                 disk,
                 machine: Simulation::current().map(Simulation::add_machine),
             }
@@ -247,6 +251,7 @@ pub struct Process {
     pub data: PathBuf,
     config: PathBuf,
     child: Option<Child>,
+    adopts: bool,
     disk: Option<Disk>,
     /// Its machine in a simulation.
     pub machine: Option<Machine>,
@@ -282,6 +287,10 @@ impl Process {
     pub fn spawn_with(&mut self, fault: Option<(&str, String)>) {
         let mut command = self.command("server");
         command.envs(fault);
+        command.envs(
+            self.adopts
+                .then_some(("ORION_RETURN_AT", "takeover::as_if_large")),
+        );
         self.child = Some(command.stdout(Stdio::null()).spawn().expect("the server starts"));
     }
 

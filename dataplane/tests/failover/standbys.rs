@@ -190,7 +190,7 @@ async fn a_standby_without_tokens_neither_serves_nor_takes_a_protected_database(
 async fn a_standby_that_failed_its_check_is_promoted_only_by_force() {
     let root = Root::new().await;
     let (mut us, eu) = tokio::join!(
-        root.site_with("us", 1, "materialize: {age_seconds: 1}\n", None),
+        root.site_with("us", 1, crate::restore::EAGER_BASES, None),
         root.site("eu")
     );
     us.create("app", 2000).await;

@@ -96,6 +96,42 @@ async fn data_of_format_level_6_opens_and_its_standby_follows_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn small_databases_of_format_level_6_are_packed_when_they_are_written() {
+    let fixture = Fixture::open(6).await;
+    wait_for_format(&fixture.node.client, "default").await;
+    fixture.node.stop().await;
+    let eager = config(
+        fixture.dir.path(),
+        "more_groups: [eu]\nmaterialize: {age_seconds: 1}\n",
+    );
+    let node = Running::start(eager).await.expect("the server starts");
+    node.run("shop", "CREATE TABLE added AS SELECT 1 AS one")
+        .await
+        .expect("written");
+    node.materialized().await;
+    let before = node
+        .client
+        .checksum(&"shop".parse().expect("a name"))
+        .await
+        .expect("a checksum");
+    node.stop().await;
+
+    let objects = fixture.dir.path().join("objects");
+    let fixture = Fixture::start(fixture.dir).await;
+    let id = fixture.database("shop").await.id;
+    std::fs::remove_dir_all(objects.join(format!("db/{id}/{:020}", 1))).expect("the base is removed");
+    fixture.db(&["verify", "shop"]).await;
+    fixture.check_idempotency_keys().await;
+    let after = fixture
+        .node
+        .client
+        .checksum(&"shop".parse().expect("a name"))
+        .await;
+    assert_eq!(after.expect("a checksum").checksum, before.checksum);
+    fixture.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_database_that_level_5_dropped_comes_back_whole() {
     let fixture = Fixture::open("5-final").await;
     fixture.check_contents().await;

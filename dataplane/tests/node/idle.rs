@@ -17,7 +17,7 @@ const ROUNDS: usize = 3;
 /// A materialization opens at most once, writes one table and some manifests, reads what it needs of them.
 const REQUESTS_MAX: usize = 16;
 
-const SETTINGS: &str = "materialize:\n  age_seconds: 1\n";
+const SETTINGS: &str = "materialize:\n  age_seconds: 1\n  pack_bytes: 0\n";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn idle_databases_send_no_request_to_the_object_store() {

@@ -32,6 +32,10 @@ const IN_FLIGHT_BYTES: u64 = WRITERS as u64 * (32 << 10);
 const SETTINGS: &str = "materialize:\n  flush_bytes: 65536\n  age_seconds: 1\n  snapshot_log_bytes: 262144\n  \
                         database_overlay_bytes: 1048576\n  node_overlay_bytes: 2097152\n";
 
+fn with_bases() -> String {
+    format!("{SETTINGS}  pack_bytes: 0\n")
+}
+
 pub fn on_s3(dir: &Path, server: &S3Server, settings: &str) -> Config {
     let mut config = config(dir, settings);
     config.object_store = server.store_config();
@@ -293,14 +297,14 @@ async fn a_lost_base_is_not_begun_anew() {
     let dir = tempfile::tempdir().expect("a folder");
     let (objects, aside) = (dir.path().join("objects/db"), dir.path().join("aside"));
     let oracle = Oracle::default();
-    let node = Running::start(config(dir.path(), SETTINGS))
+    let node = Running::start(config(dir.path(), &with_bases()))
         .await
         .expect("starts");
     oracle.prepare(&node).await;
     node.stop().await;
     // Changes that need nothing of the base to be written: whole pages, and chains of differences that begin
     // with one.
-    let lazy = config(dir.path(), "materialize:\n  age_seconds: 3600\n");
+    let lazy = config(dir.path(), "materialize:\n  age_seconds: 3600\n  pack_bytes: 0\n");
     let node = Running::start(lazy).await.expect("starts");
     for name in DATABASES {
         for i in 0..70 {
@@ -312,7 +316,7 @@ async fn a_lost_base_is_not_begun_anew() {
     node.stop().await;
     // The bases alone: on a store that has lost all a node does not start.
     std::fs::rename(&objects, &aside).expect("moved aside");
-    let node = Running::start(config(dir.path(), SETTINGS))
+    let node = Running::start(config(dir.path(), &with_bases()))
         .await
         .expect("starts");
     // Each was looked for to be written, and once more.
@@ -326,7 +330,7 @@ async fn a_lost_base_is_not_begun_anew() {
     node.stop().await;
     assert!(!objects.exists(), "no empty one was made");
     std::fs::rename(&aside, &objects).expect("mounted again");
-    let node = Running::start(config(dir.path(), SETTINGS))
+    let node = Running::start(config(dir.path(), &with_bases()))
         .await
         .expect("starts again");
     node.materialized().await;
@@ -338,7 +342,7 @@ async fn a_lost_base_is_not_begun_anew() {
 async fn a_database_is_reported_corrupt_until_its_objects_are_back() {
     let dir = tempfile::tempdir().expect("a folder");
     let start = async || {
-        Running::start(config(dir.path(), SETTINGS))
+        Running::start(config(dir.path(), &with_bases()))
             .await
             .expect("starts")
     };

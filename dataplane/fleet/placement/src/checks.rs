@@ -76,6 +76,10 @@ impl Placement {
         request: &StartMove,
     ) -> Result<MovePlan, Error> {
         let (group, target) = (&source.group, &request.target_group);
+        source
+            .claim_adopted(database)
+            .await
+            .map_err(|why| failed(source, why))?;
         let arrival = self.arrival_of(source, database, request.timeout_ms);
         let (mut refusals, mut check) = (check_source(group, database, target), None);
         let mut notes = match (

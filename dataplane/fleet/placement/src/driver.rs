@@ -40,6 +40,8 @@ pub(super) enum StepError {
     Store(#[from] owner::Error),
     #[error("the base cannot be read")]
     Base(#[from] base::Error),
+    #[error("the database cannot be taken out of its pack")]
+    Unpack(#[from] orion_group::materialize::Error),
     #[error("the database's write lock was not granted")]
     WriteLock(#[from] orion_engine::database::Error),
     #[error("the source cannot be read")]

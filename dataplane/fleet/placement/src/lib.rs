@@ -1,5 +1,5 @@
 //! Moves databases between groups, drains groups, and takes over from lost ones. This page describes a move
-//! within one object-store root. `copy` describes a move between roots, `takeover.rs` a takeover, and `pair` the
+//! within one object-store root. `copy` describes a move between roots, `takeover/mod.rs` a takeover, and `pair` the
 //! failover of a whole group between roots.
 //!
 //! A move copies no pages. The source flushes the database into its base and stops, and the target goes on

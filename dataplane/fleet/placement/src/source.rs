@@ -33,6 +33,13 @@ impl Driver {
         if let Err(reason) = self.await_acceptance(record).await? {
             return self.abort(record, reason).await;
         }
+        // Packs stay with their group.
+        match self.hosted.unpack(&database).await {
+            Err(error) if error.is_of_damage() => {
+                return self.abort(record, Database::CORRUPT.to_owned()).await;
+            }
+            unpacked => unpacked?,
+        }
         for _ in 0..FLUSH_ROUNDS {
             if !self.hosted.flush(&database).await {
                 return self.abort(record, Database::CORRUPT.to_owned()).await;

@@ -12,8 +12,8 @@
 //!
 //! Unless the seed is a multiple of three, the servers encrypt. No file may then have one of the [`MARKERS`].
 //!
-//! The seed also decides whether the groups have three members, whether the servers require `tokens`, and
-//! whether they use a `file://` store.
+//! The seed also decides whether the groups have three members, whether the servers require `tokens`,
+//! whether they use a `file://` store, and whether a takeover adopts the small databases.
 //!
 //! In real time, the seed decides the operations and their arguments, but not their timing. In the simulation
 //! it decides everything, and leaves out a part of the operations.

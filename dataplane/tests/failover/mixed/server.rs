@@ -15,8 +15,8 @@ use orion_api::{DatabaseName, GroupName, Value};
 use orion_simulator::control::Simulation;
 use tokio_util::sync::CancellationToken;
 
-/// Small enough that a round has flushes and large commits.
-const CONFIGURATION: &str = "materialize: {flush_bytes: 65536}\narchive: {interval_ms: 500}\n\
+/// Small enough that a round has flushes, large commits, and databases that outgrow their packs.
+const CONFIGURATION: &str = "materialize: {flush_bytes: 65536, pack_bytes: 262144}\narchive: {interval_ms: 500}\n\
                              limits: {large_transaction_bytes: 65536}\n";
 
 /// The name for `ORION_WITHOUT` of the faults that a simulated store has all the time.

@@ -77,13 +77,14 @@ impl World {
             StoreKind::S3
         };
         let support = Disk::check_support();
-        let root = match &support {
+        let mut root = match &support {
             Ok(()) => Root::on_disks(store).await,
             Err(why) => {
                 journal.note(format_args!("power cuts are skipped: {why}"));
                 Root::new().await
             }
         };
+        root.adopts = seed % 13 % 4 != 0;
         journal.note(format_args!(
             "start groups of {members} on {store:?}; fleet: {is_fleet}, encrypted: {is_encrypted}, tokens: {}",
             tokens.is_some()

@@ -73,7 +73,16 @@ impl Histories {
     /// Reads the history of a database from the object store.
     async fn load(&self, id: DatabaseId) -> Result<Option<History>, Error> {
         let pages = &self.node.home.group.pages;
-        History::load(pages, id).await.map_err(unavailable)
+        let groups = self.node.groups.live();
+        let unwritten = groups.iter().find_map(|group| {
+            group
+                .catalog
+                .get(id)?
+                .unwritten_owner(&group.name, group.incarnation)
+        });
+        History::load_with(pages, id, unwritten)
+            .await
+            .map_err(unavailable)
     }
 
     /// The databases that have or had a name, oldest first. A name is missing only if all groups confirm it.

@@ -100,9 +100,13 @@ impl Histories {
             .await?;
         let (pages, scratch) = (Arc::new(group.pages.uncached()), &scratch);
         let reconstruct = |version| async move {
-            let history = History::load(&pages, database.id)
-                .await
-                .map_err(history::Error::from)?;
+            let history = History::load_with(
+                &pages,
+                database.id,
+                database.unwritten_owner(&group.name, group.incarnation),
+            )
+            .await
+            .map_err(history::Error::from)?;
             let missing = || history::Error::Missing("its owner chain is missing".to_owned());
             let reconstruction = Reconstruction {
                 history: &history.ok_or_else(missing)?,

@@ -8,10 +8,11 @@ use orion_core::clock::now_ms;
 use orion_core::durable;
 use orion_core::entry::BRANCH_FORMAT;
 use orion_engine::database::{Content, Databases};
-use orion_engine::node::DatabaseInfo;
+use orion_engine::node::{DatabaseInfo, Hosted};
 use orion_group::archive::history::{
     self, DatabaseFile, Goal, History, Overlaid, Reconstruction, State, Step,
 };
+use orion_group::group::Group;
 use orion_sqlite::sql::{self, FileError};
 use orion_storage::overlay::Snapshot;
 use orion_web::admin::Error;
@@ -128,6 +129,20 @@ impl Histories {
         asked: Goal,
         group: &'a GroupName,
     ) -> Result<Located<'a>, Error> {
+        if asked == Goal::default()
+            && let Some((home, present)) = self.small_present(source.id).await?
+        {
+            return Ok(Located {
+                source,
+                group,
+                history: History::of_present(&home, &present),
+                goal: Goal {
+                    time_ms: None,
+                    version: Some(present.version),
+                },
+                newest: Some(present),
+            });
+        }
         let history = self.load(source.id).await?.ok_or_else(|| {
             let label = source.label();
             let message = match source.info.as_ref().filter(|it| it.moved_at_ms.is_some()) {
@@ -172,7 +187,12 @@ impl Histories {
                 format!("{source} is in group \"{group}\"; send the request to a server of that group");
             return Err(Error::new(Code::Moved, message));
         }
-        if asked.time_ms.is_none() && asked.version != version && history.points(goal).is_empty() {
+        // A database without a base has its earlier versions in the archive alone.
+        let is_packed = newest
+            .as_ref()
+            .is_some_and(|newest| newest.checkpoint.as_ref().is_none_or(|at| at.is_packed()));
+        let has_start = is_packed || !history.points(goal).is_empty();
+        if asked.time_ms.is_none() && asked.version != version && !has_start {
             let message = format!(
                 "that version of {} is older than the retention period",
                 source.label()
@@ -186,6 +206,26 @@ impl Histories {
             goal,
             newest,
         })
+    }
+
+    /// The present version of a database that this node serves, if it is copied through the log. Such a copy
+    /// needs nothing of the source's history.
+    async fn small_present(&self, id: DatabaseId) -> Result<Option<(Arc<Group>, Arc<Snapshot>)>, Error> {
+        let is_small = |hosted: &Arc<Hosted>| {
+            let entry = hosted
+                .group
+                .catalog
+                .get(id)
+                .filter(|entry| entry.is_active() && entry.has_no_base());
+            hosted.group.retired().is_none()
+                && entry.is_some_and(|entry| hosted.imports_through_log(entry.published.load().extent))
+        };
+        let Some(hosted) = self.node.hosted().into_iter().find(is_small) else {
+            return Ok(None);
+        };
+        Databases::catch_up_with(&hosted.group).await?;
+        let entry = hosted.group.catalog.get(id).filter(|entry| !entry.has_left());
+        Ok(entry.and_then(|entry| Some((Arc::clone(&hosted.group), entry.newest()?))))
     }
 
     /// If this node leads the source, it archives the commits that an earlier state needs. For the present
@@ -259,7 +299,15 @@ impl Histories {
                 return self.copy(running, located).await;
             }
         }
-        running.update(|job| job.shares_objects = snapshot.checkpoint.is_some());
+        // A small state goes through the log of a new database.
+        let hosted = self.node.hosted_named(located.group);
+        let is_logged = user != located.source.id
+            && hosted.is_some_and(|hosted| hosted.imports_through_log(snapshot.extent));
+        let shares = snapshot
+            .checkpoint
+            .as_ref()
+            .is_some_and(|at| !at.is_packed() && !is_logged);
+        running.update(|job| job.shares_objects = shares);
         Ok(Loaded {
             version: snapshot.version,
             content: Content::Shared(snapshot),

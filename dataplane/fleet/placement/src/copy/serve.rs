@@ -305,6 +305,10 @@ impl Granted<'_> {
 
     async fn describe(&self) -> Result<Bytes, Error> {
         let database = self.database(None).await?;
+        self.hosted
+            .claim_adopted(&database)
+            .await
+            .map_err(|why| self.failed(why))?;
         let owner = self.hosted.chains.current(database.id).await;
         if owner
             .map_err(|why| self.failed(why))?

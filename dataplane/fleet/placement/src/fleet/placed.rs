@@ -125,8 +125,10 @@ impl Placement {
         let mut cause = placed.and_then(|placed| placed.cause());
         if database.epoch > Epoch(1) {
             let owner = hosted.chains.owner_in(database.id, database.epoch).await;
+            let unwritten = database.unwritten_owner(&hosted.group.name, hosted.group.incarnation);
             cause = match owner
                 .map_err(|why| failed(&hosted, why))?
+                .or(unwritten)
                 .map(|owner| owner.cause)
             {
                 Some(Cause::Promoted) => Some(PlacementCause::Failover),

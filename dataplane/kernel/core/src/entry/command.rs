@@ -13,7 +13,7 @@ pub struct Command {
     /// What to do.
     #[prost(
         oneof = "Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28"
     )]
     pub kind: Option<Kind>,
 }
@@ -93,6 +93,18 @@ pub enum Kind {
     /// The copies of another root's databases change. Since level 6.
     #[prost(message, tag = "24")]
     Follow(Follow),
+    /// Several commands, each of which is applied or refused on its own. Since level 7.
+    #[prost(message, tag = "25")]
+    Batch(Batch),
+    /// A database of a lost group arrives. Since level 7.
+    #[prost(message, boxed, tag = "26")]
+    Adopt(Box<super::Adopt>),
+    /// An adopted database has its owner record. Since level 7.
+    #[prost(message, tag = "27")]
+    Claimed(super::Claimed),
+    /// The bases that a packed database had before are deleted. Since level 7.
+    #[prost(message, tag = "28")]
+    BasesDeleted(BasesDeleted),
 }
 
 impl Kind {
@@ -123,8 +135,41 @@ impl Kind {
             Kind::SetControls(_) => "set_controls",
             Kind::AddUsage(_) => "add_usage",
             Kind::Follow(_) => "follow",
+            Kind::Batch(_) => "batch",
+            Kind::Adopt(_) => "adopt",
+            Kind::Claimed(_) => "claimed",
+            Kind::BasesDeleted(_) => "bases_deleted",
         }
     }
+}
+
+impl Command {
+    /// The commands of a batch, or else this one.
+    pub fn each(&self) -> &[Command] {
+        match &self.kind {
+            Some(Kind::Batch(batch)) => &batch.commands,
+            _ => std::slice::from_ref(self),
+        }
+    }
+}
+
+/// See [`Kind::Batch`].
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Batch {
+    /// The commands, in order. None is a batch.
+    #[prost(message, repeated, tag = "1")]
+    pub commands: Vec<Command>,
+}
+
+/// See [`Kind::BasesDeleted`].
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct BasesDeleted {
+    /// Database id, 16 bytes.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub database: Bytes,
+    /// When the database left the last of those bases. The command has no effect if it has left one since.
+    #[prost(uint64, tag = "2")]
+    pub left_at_ms: u64,
 }
 
 /// Replaces the state of an embedded replica.
@@ -218,6 +263,9 @@ pub struct Import {
     /// The token keys that an undropped database had.
     #[prost(message, optional, tag = "7")]
     pub token_keys: Option<TokenKeys>,
+    /// The commit of version 1, if the pages arrive in the log and not in a checkpoint. Since level 7.
+    #[prost(message, optional, tag = "8")]
+    pub commit: Option<Commit>,
 }
 
 /// A database is not served any more; its objects stay until retention is over.
@@ -277,7 +325,8 @@ pub struct Materialized {
     pub records_expired_ms: u64,
     /// The number of a new base that has the checkpoint, and that replaces the database's base. The version
     /// may then equal the materialized one. The entry is refused unless a marker names that base, and it
-    /// removes the marker. Since level 5.
+    /// removes the marker. Since level 5. Since level 7 it may be the number of a pack, which must have a
+    /// record in the catalog instead.
     #[prost(uint64, optional, tag = "7")]
     pub base: Option<u64>,
     /// The id of the current checkpoint, if the new one has the same version and only uses newer tables. The

@@ -7,6 +7,7 @@
 //! images are never written to the log, and live until the proposal completes. They let the proposer apply
 //! the entry without resolving the deltas again.
 
+mod adoption;
 mod command;
 mod commit;
 mod controls;
@@ -24,9 +25,10 @@ use prost::Message;
 use std::fmt;
 use std::sync::{Arc, Weak};
 
+pub use adoption::{Adopt, Claimed, Unclaimed};
 pub use command::{
-    Archived, Command, Create, Drop, End, Forget, Import, Kind, Materialized, Pages, Purged, SetFormatLevel,
-    SetLimits, SetObject, SetPolicy, SetReplica, SetSigningKey, SetTokenKeys, Unpin,
+    Archived, BasesDeleted, Batch, Command, Create, Drop, End, Forget, Import, Kind, Materialized, Pages,
+    Purged, SetFormatLevel, SetLimits, SetObject, SetPolicy, SetReplica, SetSigningKey, SetTokenKeys, Unpin,
 };
 pub use commit::{Commit, CommitBody, NewBase, PageChange, PageContent, Record};
 pub use controls::{Controls, SetControls};
@@ -49,9 +51,15 @@ use crate::page::{Image, PageNo};
 /// group, revocations that outlast a drop, the streams of the Redis protocol, large commits, branches
 /// that share objects, the controls and the usage of databases, encryption and erasure, timings, durability,
 /// the standbys of whole groups in other roots, indexes with tables of their own, and actions.
-/// Level 7 added the durability of commits, and the records that keep a standby's copy through a move or a
-/// recovery.
+/// Level 7 added the durability of commits, the records that keep a standby's copy through a move or a
+/// recovery, batches, packs and adoption.
 pub const FORMAT_LEVEL: u32 = 7;
+
+/// The level since which an entry can be a [`Batch`].
+pub const BATCH_FORMAT: u32 = 7;
+
+/// The level since which small databases can be stored in packs, imported through the log, and [`Adopt`]ed.
+pub const PACK_FORMAT: u32 = 7;
 
 /// The level since which a group records what its standby has and owes, a copy can be promoted by a
 /// [`CopyPromotion`], and a [`Policy`] can have a lossy epoch.
@@ -111,8 +119,13 @@ pub struct Proposal {
     pub encoded: Bytes,
     /// A commit's page images, for as long as the proposer holds them. The reference is weak because the
     /// images are many times larger than a small entry.
-    pub images: Weak<Vec<(PageNo, Image)>>,
+    pub images: Images,
+    /// The same for each command of a batch.
+    pub batch_images: Option<Arc<[Images]>>,
 }
+
+/// See [`Proposal::images`].
+pub type Images = Weak<Vec<(PageNo, Image)>>;
 
 impl Proposal {
     /// A command without images.
@@ -128,6 +141,17 @@ impl Proposal {
             command: Arc::new(command),
             encoded,
             images,
+            batch_images: None,
+        }
+    }
+
+    /// Several commands as one entry.
+    pub fn batch(commands: impl IntoIterator<Item = (Kind, Images)>) -> Proposal {
+        let command = |(kind, images)| (Command { kind: Some(kind) }, images);
+        let (commands, images): (Vec<_>, Vec<_>) = commands.into_iter().map(command).unzip();
+        Proposal {
+            batch_images: Some(images.into()),
+            ..Proposal::new(Kind::Batch(Batch { commands }))
         }
     }
 
@@ -138,6 +162,7 @@ impl Proposal {
             command: Arc::new(command),
             encoded,
             images: Weak::new(),
+            batch_images: None,
         })
     }
 

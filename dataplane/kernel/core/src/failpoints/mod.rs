@@ -3,6 +3,7 @@
 //! - `ORION_DIE_AT=<failpoint>:<n>` sends the process SIGKILL when it passes the failpoint for the n-th time.
 //! - `ORION_STOP_AT` takes the same value and sends SIGSTOP. The process continues on SIGCONT.
 //! - `ORION_SLOW_AT=<failpoint>:<ms>` adds a delay each time.
+//! - `ORION_RETURN_AT=<failpoint>` takes the early return of a failpoint that has one.
 //!
 //! Failpoints are named `module::step`, and the crash tests list those on the data path. A test can also
 //! shift the [`clocks`] and slow down the [`disk`].
@@ -37,6 +38,9 @@ pub fn arm() -> anyhow::Result<()> {
             }
         };
         fail::cfg_callback(point, pass).map_err(anyhow::Error::msg)?;
+    }
+    if let Ok(point) = std::env::var("ORION_RETURN_AT") {
+        fail::cfg(point, "return").map_err(anyhow::Error::msg)?;
     }
     if let Some((point, millis)) = ordered("ORION_SLOW_AT")? {
         fail::cfg(point, &format!("sleep({millis})")).map_err(anyhow::Error::msg)?;

@@ -101,7 +101,7 @@ impl ChunkedCommit {
     fn arrived(self: &Arc<ChunkedCommit>, outcome: Outcome) {
         let mut state = self.state.lock();
         match outcome {
-            Outcome::Applied(Applied::Done(_) | Applied::Nothing) => {
+            Outcome::Applied(Applied::Done(_) | Applied::Nothing | Applied::Each(_)) => {
                 self.queue.parts_arrived.fetch_add(1, Ordering::Relaxed);
                 state.permits += 1;
             }

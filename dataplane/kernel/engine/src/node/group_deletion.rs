@@ -217,6 +217,13 @@ impl Hosted {
                 location: Location::Copied(founder),
                 databases: retained::users(&self.group.catalog.all()),
                 delete_at_ms: self.history_ends_at_ms(),
+                packs: Vec::from_iter(
+                    self.group
+                        .catalog
+                        .settings()
+                        .iter()
+                        .map(|pack: &group::Pack| pack.number),
+                ),
             };
             let (store, bases) = (self.store.clone(), Arc::clone(&self.group.pages.bases));
             let task = AbortOnDropHandle::new(tokio::spawn(async move {
@@ -224,7 +231,12 @@ impl Hosted {
                 kept.map_err(|error| error_chain::text(&error))?;
                 history::sweep(&bases).await;
                 let copy = Copied::list(&store, &archive).await;
-                Ok(copy.map_err(|error| error_chain::text(&error))?.map(Arc::new))
+                let copy = copy.map_err(|error| error_chain::text(&error))?;
+                if copy.is_none() {
+                    let deleted = retained::delete_packs(&store, &archive).await;
+                    deleted.map_err(|error| error_chain::text(&error))?;
+                }
+                Ok(copy.map(Arc::new))
             }));
             let outcome = task.map(|joined| joined.unwrap_or_else(|error| Err(error.to_string())));
             outcome.boxed().shared()

@@ -3,18 +3,16 @@
 
 use super::Hosted;
 use super::lifecycle::LifecycleError;
-use orion_core::backoff::Pauses;
+use orion_api::GroupName;
 use orion_core::entry::{Inherit, Kind, TOMBSTONE_FORMAT, TokenKeys};
 use orion_core::error_chain;
 use orion_group::archive::retained;
 use orion_group::group::{self, Database};
 use orion_storage::base::Bases;
+use orion_storage::owner::Claim;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
-
-/// The shortest and the longest pause between two looks at the archive's progress.
-const POLL: Pauses = Pauses::between(Duration::from_millis(2), Duration::from_millis(50));
 
 /// How long a request waits for the archive.
 const ARCHIVE_WAIT_MAX: Duration = Duration::from_secs(3);
@@ -25,11 +23,29 @@ const INHERITED_AT_ONCE: usize = 1000;
 impl Hosted {
     /// Waits until the log archive, if there is one, has the entry at `index`.
     pub async fn wait_until_archived(&self, index: u64) {
-        let mut pauses = POLL;
-        while self.is_archived && !self.group.has_archived(index) {
-            self.group.fencing.wake_archiver();
-            pauses.wait().await;
+        if self.is_archived {
+            self.group.wait_for_archived_index(index).await;
         }
+    }
+
+    /// Fails unless the archive soon has the entry that last created, stored or dropped a database.
+    pub(super) async fn archive_state_of(&self, database: &Database) -> Result<(), LifecycleError> {
+        let archived = self.wait_until_archived(self.group.state_index(database));
+        (timeout(ARCHIVE_WAIT_MAX, archived).await)
+            .map_err(|_| LifecycleError::NotArchived(database.name.clone()))
+    }
+
+    /// Writes the owner record of an adopted database, unless that is known to exist. This must precede every
+    /// other use of its owner chain. Returns the group that the chain names instead, if there is one.
+    pub async fn claim_adopted(&self, database: &Database) -> Result<Option<GroupName>, LifecycleError> {
+        let Some(owner) = database.unwritten_owner(&self.group.name, self.group.incarnation) else {
+            return Ok(None);
+        };
+        self.archive_state_of(database).await?;
+        Ok(match self.chains.claim_unless_purged(&owner).await? {
+            Claim::Won | Claim::AlreadyOurs(_) => None,
+            Claim::Lost(winner) => Some(winner.group),
+        })
     }
 
     /// Waits a few seconds at most until the archive has all applied entries. Returns whether it has them.

@@ -18,6 +18,7 @@ use orion_group::group::{self, ChangeLock, Group, Groups};
 use orion_group::materialize::{self, Scheduler};
 use orion_raft::log::{Disk, GroupLog};
 use orion_raft::peer::{Member, Peers};
+use orion_storage::base::Bases;
 use orion_storage::overlay::Pages;
 use orion_storage::owner::{Chains, Founded, Founding, Incarnation};
 use orion_storage::store::Store;
@@ -50,6 +51,8 @@ pub struct Hosted {
     pub(super) drop_retention: Duration,
     /// The database that the home group creates by itself.
     pub default_database: Option<DatabaseName>,
+    /// See [`materialize::Options::pack_bytes`].
+    pub(super) pack_bytes: u64,
     /// See [`Options::log_kept_for`].
     pub(super) log_kept_for: Duration,
     /// Whether the leader raises the format level by itself.
@@ -212,6 +215,7 @@ impl Shared {
             unsettled,
             drop_retention: options.drop_retention,
             default_database: options.default_database.clone(),
+            pack_bytes: options.materialize().pack_bytes,
             log_kept_for: options.log_kept_for(),
             raises_format: options.raise_format,
             databases_max: options.databases_max.into(),
@@ -368,6 +372,25 @@ impl Hosted {
             let _ = tokio::time::timeout(ASK_AGAIN, self.group.wait_applied(is_stored)).await;
         }
         true
+    }
+
+    /// Gives a database a base of its own, unless it has one or was never written.
+    pub async fn unpack(&self, database: &Arc<group::Database>) -> Result<(), materialize::Error> {
+        if database.has_no_base() && self.uses_packs() && database.published.load().version > Version(0)
+            || Bases::is_pack(database.base_epoch())
+        {
+            let (group, database) = (Arc::clone(&self.group), Arc::clone(database));
+            let unpack = async move { materialize::materialize(&group, &database, &mut None).await };
+            // The caller may be on an event loop, which must not own a connection to the store.
+            let unpacked = self.group.pages.runtime().spawn(unpack).await;
+            unpacked.map_err(|_| materialize::Error::Stopped)??;
+        }
+        Ok(())
+    }
+
+    /// Whether the group stores its small databases in packs.
+    pub fn uses_packs(&self) -> bool {
+        materialize::uses_packs(&self.group, self.pack_bytes)
     }
 
     /// How long the objects of a database stay after it was dropped or has left this root.

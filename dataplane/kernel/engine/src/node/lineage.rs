@@ -275,7 +275,8 @@ async fn store_lags_catalog(group: &Group, chains: &Chains, database: &Database)
         return Ok(!was_released.map_err(|error| error.kind())?);
     };
     let named = database.published.load().checkpoint.as_deref().copied();
-    let Some(named) = named.filter(|_| !owner.is_dropped()) else {
+    // The archive shows whether the store has the entries that name an image.
+    let Some(named) = named.filter(|named| !owner.is_dropped() && !named.is_packed()) else {
         return Ok(false);
     };
     let there = group

@@ -198,6 +198,11 @@ impl Options {
         materialize::Options {
             flush_age_max: self.materialize.flush_age_max.min(archive_allows),
             flush_bytes: self.flush_bytes,
+            // A restore finds the images of a packed database in the archive.
+            pack_bytes: match self.archive.is_some() && self.runs_archiver {
+                true => self.materialize.pack_bytes,
+                false => 0,
+            },
             flush_age: self.flush_age,
             node_bytes: self.overlay_node_bytes,
             ..self.materialize.clone()

@@ -56,10 +56,13 @@ impl Work for Script {
     }
 }
 
+/// A node whose databases all have bases, so that small ones can stand in for large ones.
 pub fn options(dir: &Path) -> Options {
     let objects = format!("file://{}", dir.join("objects").display());
     let store = store::Config::new(objects.parse().expect("a url"));
-    Options::new(dir.join("data"), "default".parse().expect("a name"), store)
+    let mut options = Options::new(dir.join("data"), "default".parse().expect("a name"), store);
+    options.materialize.pack_bytes = 0;
+    options
 }
 
 /// A node that writes the format that it is to write.

@@ -34,6 +34,10 @@ impl Hosted {
     /// has been created. Tested by `a_default_database_that_was_dropped_is_remembered`.
     pub(super) async fn forget_purged(&self, now_ms: u64) -> Result<(), LifecycleError> {
         let catalog = &self.group.catalog;
+        // A takeover would adopt a forgotten database again.
+        if catalog.has_running_takeover() {
+            return Ok(());
+        }
         let is_over = |at_ms| Duration::from_millis(now_ms.saturating_sub(at_ms)) >= KEPT_FOR;
         let mut due = catalog.tombstones();
         due.retain(|database| database.purged_at_ms().is_some());

@@ -185,6 +185,11 @@ pub enum Error {
     /// The owner chain gives the database to another group, incarnation or epoch.
     #[error("database {} is owned by group {}, incarnation {}, epoch {}", .0.database, .0.group, .0.incarnation.0, .0.epoch)]
     OwnedByOtherGroup(Box<Owner>),
+    /// A takeover may be serving the database before its owner chain shows that.
+    #[error(
+        "group \"{0}\" is taking over the databases of this group; wait until it has finished, or recover that group first if it is lost too"
+    )]
+    Adopted(GroupName),
     /// A background task was cancelled or has panicked.
     #[error("the node is stopping")]
     Stopped,

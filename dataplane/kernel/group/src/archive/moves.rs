@@ -12,8 +12,27 @@
 
 use super::Error;
 use super::replayed::Replayed;
+use futures::{StreamExt, TryStreamExt, stream};
 use orion_api::GroupName;
 use orion_storage::owner::{Cause, Chains, Incarnation};
+
+/// LIMIT: the owner records that are written at the same time.
+const CLAIMS_AT_ONCE: usize = 128;
+
+/// Writes the owner records that `incarnation` of `group` still owed for the databases that it had adopted.
+pub(super) async fn claim_adopted(
+    chains: &Chains,
+    (group, incarnation): (&GroupName, Incarnation),
+    replayed: &Replayed,
+) -> Result<(), Error> {
+    let databases = replayed.state.databases().into_iter();
+    let owed = Vec::from_iter(databases.filter_map(|database| database.unwritten_owner(group, incarnation)));
+    let claim = |owner| async move { chains.claim_unless_purged(&owner).await.map(drop) };
+    Ok(stream::iter(owed)
+        .map(Ok)
+        .try_for_each_concurrent(CLAIMS_AT_ONCE, claim)
+        .await?)
+}
 
 /// Attaches the databases that `incarnation` of `group` claimed after the end of its archive.
 pub(super) async fn attach_claimed(

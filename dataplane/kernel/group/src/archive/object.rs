@@ -7,8 +7,7 @@
 //! footer     protobuf `Footer`: group, incarnation, entry range, and a block index with checksums
 //! trailer    length of the footer u32 · XXH3-64 of everything before the trailer · "ORIONEND"
 //! ```
-//! Integers are little-endian. Reading one database needs only the footer and one block. A recovery reads the
-//! whole object.
+//! Integers are little-endian. A batch counts among the group's own entries.
 //!
 //! The footer repeats the group, incarnation and first index from the path, so that an object copied to
 //! another name is rejected.
@@ -271,6 +270,9 @@ fn place(entry: &Entry) -> (Option<DatabaseId>, Option<(Epoch, Version)>) {
         Some(Kind::SetControls(set)) => (id(&set.database), None),
         Some(Kind::SetReplica(set)) => (id(&set.database), None),
         Some(Kind::Move(step)) => (id(&step.database), None),
+        Some(Kind::Adopt(adopt)) => (id(&adopt.database), None),
+        Some(Kind::Claimed(claimed)) => (id(&claimed.database), None),
+        Some(Kind::BasesDeleted(deleted)) => (id(&deleted.database), None),
         Some(
             Kind::SetFormatLevel(_)
             | Kind::SetSigningKey(_)
@@ -281,10 +283,25 @@ fn place(entry: &Entry) -> (Option<DatabaseId>, Option<(Epoch, Version)>) {
             | Kind::Inherit(_)
             | Kind::AddUsage(_)
             | Kind::Follow(_)
+            | Kind::Batch(_)
             | Kind::Forget(_),
         )
         | None => (None, None),
     }
+}
+
+/// The databases of the commits in a batch, which the block index does not show.
+pub(super) fn batched_commits(entry: &Entry) -> impl Iterator<Item = DatabaseId> {
+    let commands = match &entry.payload {
+        EntryPayload::Normal(proposal) if matches!(proposal.command.kind, Some(Kind::Batch(_))) => {
+            proposal.command.each()
+        }
+        _ => &[],
+    };
+    commands.iter().filter_map(|command| match &command.kind {
+        Some(Kind::Commit(commit)) => commit.body().ok()?.database(),
+        _ => None,
+    })
 }
 
 /// A block under construction.

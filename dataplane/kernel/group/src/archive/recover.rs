@@ -13,7 +13,8 @@
 //!    is ahead of the archive or the named one is gone. The plan also lists the databases that have no usable
 //!    checkpoint and that the user has agreed to drop.
 //! 4. Carry each database over. Clone its base at the checkpoint into the next epoch, which copies no pages.
-//!    Materialize the replayed changes on top, and claim the epoch in the owner chain.
+//!    Materialize the replayed changes on top, and claim the epoch in the owner chain. A packed database needs
+//!    only the claim.
 //! 5. Upload the resulting state as the *seed*, the first snapshot in the archive of n + 1, in two copies.
 //! 6. Write `groups/<group>/recovered/<n+1>`. From then on, a node without data starts n + 1 from the seed.
 //!
@@ -223,7 +224,9 @@ impl Recovery {
         let new = Incarnation(taking.incarnation.0 + 1);
         let (replayed, plan) = self.settle(&taking, known).await?;
         fail::fail_point!("recover::after_plan");
-        let databases = self.carry_all(&replayed, &plan, new).await?;
+        let databases = self
+            .carry_all(&replayed, &plan, new, self.live_adopter(&plan).await?)
+            .await?;
         let recovered = self.seed(&replayed, &databases, new, taking.operation).await?;
         fail::fail_point!("recover::after_recovered");
         let is_given_up = |(before, after): &(Arc<Database>, &Arc<Database>)| {
@@ -240,6 +243,18 @@ impl Recovery {
             replayed: Some(replayed),
             databases,
         })
+    }
+
+    /// The group that may still adopt databases under a plan.
+    async fn live_adopter<'a>(&self, plan: &'a Plan) -> Result<Option<&'a GroupName>, Error> {
+        let Some((group, incarnation)) = &plan.adopter else {
+            return Ok(None);
+        };
+        let successor = self
+            .chains
+            .recovered(group, Incarnation(incarnation.0 + 1))
+            .await?;
+        Ok(successor.is_none().then_some(group))
     }
 
     pub(super) fn chain(&self, incarnation: Incarnation) -> Chain {
@@ -275,6 +290,7 @@ impl Recovery {
             must_reach(&replayed, sealed.max(replayed.next + 1))?;
         }
         fail::fail_point!("recover::after_seal");
+        moves::claim_adopted(&self.chains, (&self.group, old), &replayed).await?;
         let new = Incarnation(old.0 + 1);
         let plan = self.plan(&replayed, new, taking.operation).await?;
         let Some(next) = plan.next.filter(|next| *next != replayed.next) else {
@@ -303,6 +319,7 @@ impl Recovery {
             checkpoints,
             dropped: lost.into_iter().map(|lost| lost.database).collect(),
             on_demand: false,
+            adopter: None,
         };
         Ok(self.chains.plan(&self.group, new, &plan).await?)
     }
@@ -376,7 +393,10 @@ impl Recovery {
         let snapshot = database.published.load_full();
         let named = snapshot.checkpoint.as_deref().copied();
         let lost = |version| Ok(Choice::Lost(lost(database, version)));
-        let there = self.bases().checkpoints(database.id, database.base_epoch()).await;
+        let there = match named.filter(Checkpoint::is_packed) {
+            Some(image) => Ok(vec![image]),
+            None => self.bases().checkpoints(database.id, database.base_epoch()).await,
+        };
         let there = match there.map_err(Error::from) {
             Ok(there) => there,
             Err(error) if error.is_loss() => return lost(snapshot.version),
@@ -408,13 +428,17 @@ impl Recovery {
         Ok(materialize::check(&self.pages, &snapshot).await?)
     }
 
-    /// Step 4 for all databases.
+    /// Step 4 for all databases. It fails at a database that `adopter` may be serving.
     pub(super) async fn carry_all(
         &self,
         replayed: &Replayed,
         plan: &Plan,
         new: Incarnation,
+        adopter: Option<&GroupName>,
     ) -> Result<Vec<Arc<Database>>, Error> {
+        if plan.adopter.is_some() {
+            replayed.state.forget_packs();
+        }
         let chosen: HashMap<DatabaseId, Checkpoint> = plan
             .checkpoints
             .iter()
@@ -431,9 +455,15 @@ impl Recovery {
                         Err(lost) => return Err(Error::BasesLost(vec![lost])),
                     }
                 }
+                if let Some(adopter) =
+                    adopter.filter(|_| database.is_owned() && database.has_no_base() && !is_lost)
+                    && self.chains.newer(database.id, database.epoch).await?.is_none()
+                {
+                    return Err(Error::Adopted(adopter.clone()));
+                }
                 let carried = match database.is_owned() {
                     true if is_lost => self.give_up(&database, new, plan.operation).await,
-                    true => self.carry_or_give_up(&database, from, new, plan.operation).await,
+                    true => self.carry_or_give_up(&database, from, new, plan).await,
                     false => match self.promoted_after_release(&database).await? {
                         Some(owner) => Err(Error::OwnedByOtherGroup(Box::new(owner))),
                         None => return Ok(database),
@@ -516,11 +546,11 @@ impl Recovery {
         database: &Arc<Database>,
         from: Option<Checkpoint>,
         new: Incarnation,
-        operation: Uuid,
+        plan: &Plan,
     ) -> Result<Arc<Database>, Error> {
         let is_loss = |carried: &Result<_, Error>| carried.as_ref().is_err_and(Error::is_loss);
         let carry = || async {
-            let carried = self.carry(database, from, new, operation).await;
+            let carried = self.carry(database, from, new, plan).await;
             if let Some(from) = from.filter(|_| is_loss(&carried)) {
                 self.bases().forget(&from);
             }
@@ -540,7 +570,7 @@ impl Recovery {
             let version = database.published.load().version;
             return Err(Error::BasesLost(vec![lost(database, version)]));
         }
-        self.give_up(database, new, operation).await
+        self.give_up(database, new, plan.operation).await
     }
 
     /// Whether the next epoch is still unclaimed and its starting checkpoint is intact.
@@ -568,9 +598,9 @@ impl Recovery {
         database: &Arc<Database>,
         from: Option<Checkpoint>,
         new: Incarnation,
-        operation: Uuid,
+        plan: &Plan,
     ) -> Result<Arc<Database>, Error> {
-        let epoch = database.epoch.next();
+        let (epoch, operation) = (database.epoch.next(), plan.operation);
         match self.chains.current(database.id).await? {
             Some(owner) if owner.group != self.group => {
                 return Err(Error::OwnedByOtherGroup(Box::new(owner)));
@@ -599,7 +629,11 @@ impl Recovery {
             Error::Stopped
         ));
         let snapshot = self.at_checkpoint(&database.published.load_full(), from).await?;
-        let stored = self.store_in(epoch, &snapshot, from).await?;
+        // A packed database keeps its image and its overlay, if the packs stay with this group.
+        let stored = match from.filter(|image| image.is_packed() && plan.adopter.is_none()) {
+            Some(image) => Some(image),
+            None => self.store_in(epoch, &snapshot, from).await?,
+        };
         let next = Owner {
             database: database.id,
             epoch,
@@ -728,6 +762,9 @@ impl Recovery {
         let Some(checkpoint) = checkpoint else {
             return Ok(database.in_epoch(epoch, Snapshot::empty(database.id, epoch)));
         };
+        if checkpoint.is_packed() {
+            return Ok(database.in_epoch(epoch, (**database.published.load()).clone()));
+        }
         let header = self.bases().header(&checkpoint).await?;
         let expiries = database.published.load().expiries.clone();
         let snapshot = Snapshot::at_checkpoint(epoch, Arc::new(checkpoint), &header, expiries);

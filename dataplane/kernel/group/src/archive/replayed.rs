@@ -243,6 +243,9 @@ pub(super) fn apply(replayed: &mut Replayed, object: &object::Entries) -> Result
             replayed.committed_ms.insert(database, object.complete_until_ms);
         }
     }
+    for database in object.entries.iter().flat_map(object::batched_commits) {
+        replayed.committed_ms.insert(database, object.complete_until_ms);
+    }
     Ok(())
 }
 

@@ -14,6 +14,7 @@ use crate::group::Database;
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::path::Path;
 use orion_api::{DatabaseId, Epoch};
+use orion_storage::base::Bases;
 use orion_storage::owner::{Cause, Chains, Incarnation, Location, Owner, Retained, Taking};
 use orion_storage::store::Store;
 use parking_lot::Mutex;
@@ -137,9 +138,16 @@ pub async fn sweep(store: &Store) -> Result<(), Error> {
         if let Some(folder) = retained.folder() {
             store.delete_below(&folder, |_| true).await?;
         }
+        delete_packs(store, &retained).await?;
         chains.forget_retained(&retained).await?;
     }
     Ok(())
+}
+
+/// Deletes the packs of an ended group.
+pub async fn delete_packs(store: &Store, retained: &Retained) -> Result<(), Error> {
+    let paths = retained.packs.iter().copied().map(Bases::pack_path);
+    Ok(store.delete_all(paths.collect()).await?)
 }
 
 /// Deletes all but the seals of the incarnations up to the one that was taken over. Returns false if the
@@ -228,6 +236,7 @@ mod tests {
         chains.recover(&recovered).await.expect("recovered");
         for (taking, is_left) in [(earlier, true), (later, false)] {
             let retained = Retained {
+                packs: Vec::new(),
                 group: taking.group.clone(),
                 location: Location::InPlace(taking),
                 databases: BTreeMap::new(),

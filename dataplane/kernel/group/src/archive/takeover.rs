@@ -8,34 +8,43 @@
 //! A small group's bases are all checked before its archive is sealed. Of a large group only a sample is, and
 //! the plan is *on demand*, so that the first database does not wait for thousands of others. A database
 //! whose pages turn out to be lost is left behind, and the takeover ends only once a recovery has dropped it.
+//! Such a plan also lets the taker *adopt* the databases that have no base (`group/adoption.rs`).
 //!
 //! INVARIANT: takers and recoveries may run at the same time. They share one plan, so they write the same
 //! pages, and the owner chain gives each database to exactly one of them.
 //! CRASH: every step may be repeated.
 
 use super::recover::{LARGE_AT_ONCE, must_reach};
-use super::replayed::{self, Replayed};
+use super::replayed::{self, End, Replayed};
 use super::{Error, Recovery, Tail, moves, retained};
-use crate::group::{Database, Group, State};
+use crate::group::{Database, Group, Pack, State};
 use crate::materialize;
 use futures::future::OptionFuture;
 use orion_api::DatabaseId;
 use orion_api::admin::FLEET_FORMAT;
-use orion_core::entry::{Offer, TokenKeys};
+use orion_core::entry::{Adopt, Offer, PACK_FORMAT, TokenKeys};
 use orion_storage::base::Checkpoint;
 use orion_storage::owner::{Incarnation, Location, Plan, Retained, Taking};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::Semaphore;
+use uuid::Uuid;
 
 /// LIMIT: the databases whose bases are checked before a takeover begins.
 const CHECKED_MAX: usize = 64;
+
+/// LIMIT: the overlay of an adopted database, which one log entry carries.
+const ADOPTED_BYTES_MAX: u64 = 2 << 20;
 
 /// The databases to check first, and whether others are left to a plan on demand.
 fn sample(replayed: &Replayed) -> (Vec<Arc<Database>>, bool) {
     let mut owned = replayed.state.databases();
     owned.retain(|database| database.is_owned());
+    fail::fail_point!("takeover::as_if_large", |_| (
+        Vec::from_iter(owned.iter().take(1).cloned()),
+        true
+    ));
     let is_large = owned.len() > CHECKED_MAX && replayed.state.catalog().format_level() >= FLEET_FORMAT;
     if is_large {
         owned.truncate(CHECKED_MAX);
@@ -64,12 +73,23 @@ impl<'a> Takeover<'a> {
     }
 
     /// Seals the archive of an incarnation that `taking` has ended, reads it to its end, and fixes the plan.
-    pub async fn begin(recovery: &'a Recovery, tail: &'a mut Tail, taking: Taking) -> Result<Self, Error> {
+    /// `adopter` is the taker, if it uses packs.
+    pub async fn begin(
+        recovery: &'a Recovery,
+        tail: &'a mut Tail,
+        taking: Taking,
+        adopter: Option<&Group>,
+    ) -> Result<Self, Error> {
         let (old, group) = (taking.incarnation, &recovery.group);
         tail.chain.seal(taking.operation).await?;
         tail.audit().await?;
         moves::attach_claimed(&recovery.chains, (group, old), &tail.replayed).await?;
+        moves::claim_adopted(&recovery.chains, (group, old), &tail.replayed).await?;
         let new = Incarnation(old.0 + 1);
+        // After a gap, only the owner chains know what has become of each database.
+        let can_adopt = tail.replayed.state.catalog().format_level() >= PACK_FORMAT
+            && matches!(tail.replayed.end, End::Seal(_));
+        let adopter = adopter.filter(|_| can_adopt);
         let plan = match sample(&tail.replayed) {
             (_, false) => recovery.plan(&tail.replayed, new, taking.operation).await?,
             (_, true) => {
@@ -79,6 +99,7 @@ impl<'a> Takeover<'a> {
                     checkpoints: Vec::new(),
                     dropped: Vec::new(),
                     on_demand: true,
+                    adopter: adopter.map(|group| (group.name.clone(), group.incarnation)),
                 };
                 recovery.chains.plan(group, new, &plan).await?
             }
@@ -106,6 +127,54 @@ impl<'a> Takeover<'a> {
         let mut databases = self.replayed.state.databases();
         databases.retain(|database| database.holds_name() && !self.plan.dropped.contains(&database.id));
         databases
+    }
+
+    /// The packs that the taker must inherit.
+    pub fn packs(&self) -> Vec<Pack> {
+        let catalog = self.replayed.state.catalog();
+        (self.plan.adopter.as_ref()).map_or_else(Vec::new, |_| catalog.settings())
+    }
+
+    /// Whether `taker` may take a database without its owner chain.
+    pub fn can_adopt(&self, taker: &Group, database: &Database) -> bool {
+        let adopter = self
+            .plan
+            .adopter
+            .as_ref()
+            .map(|(group, incarnation)| (group, *incarnation));
+        adopter == Some((&taker.name, taker.incarnation))
+            && database.is_active()
+            && database.has_no_base()
+            && database.published.load().overlay_bytes <= ADOPTED_BYTES_MAX
+            && self
+                .replayed
+                .state
+                .catalog()
+                .moves
+                .departure_of(database.id)
+                .is_none()
+    }
+
+    /// The command that adopts a database with the manifest `object` and these token keys.
+    pub fn adoption(
+        &self,
+        database: &Database,
+        object: Option<String>,
+        (operation, token_keys): (Uuid, Option<TokenKeys>),
+    ) -> Adopt {
+        let catalog = self.replayed.state.catalog();
+        let carry = |adopted: &Database| self.replayed.note_recovered(adopted);
+        catalog.adoption(
+            database,
+            (operation, token_keys),
+            catalog.travelling_object(object),
+            carry,
+        )
+    }
+
+    /// Leaves a database that `taker` has adopted out of the [remainder](Takeover::remainder).
+    pub fn note_adopted(&self, taker: &Group, database: &Database) {
+        self.replayed.state.note_destination(database, taker.name.clone());
     }
 
     /// Stores a database in the base of its next epoch, and returns the offer that hands it over with the
@@ -154,7 +223,10 @@ impl<'a> Takeover<'a> {
     /// The catalog entries that are left for the old group's next incarnation. They include the tombstones of
     /// databases that were dropped after the end of the archive.
     pub async fn remainder(&self) -> Result<Vec<Arc<Database>>, Error> {
-        (self.recovery.carry_all(self.replayed, &self.plan, self.next())).await
+        (self
+            .recovery
+            .carry_all(self.replayed, &self.plan, self.next(), None))
+        .await
     }
 
     /// Prepares the old group's next incarnation with the [remainder](Takeover::remainder), except for the
@@ -171,6 +243,7 @@ impl<'a> Takeover<'a> {
             location: Location::InPlace(self.taking.clone()),
             databases: retained::users(&databases),
             delete_at_ms,
+            packs: Vec::new(),
         };
         retained::keep(&recovery.store, &archive).await?;
         for database in &mut databases {

@@ -708,10 +708,9 @@ fn is_unique(entry: &Entry, term: Option<u64>) -> bool {
     let EntryPayload::Normal(proposal) = &entry.payload else {
         return false;
     };
-    matches!(
-        proposal.command.kind,
-        Some(Kind::Commit(_) | Kind::Materialized(_))
-    ) && Some(entry.log_id().leader_id.term) == term
+    let mut kinds = proposal.command.each().iter().flat_map(|command| &command.kind);
+    kinds.any(|kind| matches!(kind, Kind::Commit(_) | Kind::Materialized(_)))
+        && Some(entry.log_id().leader_id.term) == term
 }
 
 fn is_heartbeat(entry: &Entry) -> bool {

@@ -6,10 +6,15 @@ use super::{Error, Group};
 use crate::group::snapshot_file::ReadSnapshot;
 use openraft::entry::RaftEntry;
 use orion_api::GroupName;
+use orion_core::backoff::Pauses;
 use orion_raft::log;
 use orion_raft::raft::{Entry, SnapshotFile};
 use std::fs::File;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+/// The shortest and the longest pause between two looks at the archive's progress.
+const POLL: Pauses = Pauses::between(Duration::from_millis(2), Duration::from_millis(50));
 
 /// How many bytes of entries are read at a time. Appends wait while the entries are looked up.
 const READ_BYTES: usize = 256 << 10;
@@ -54,6 +59,26 @@ impl Group {
             return u64::MAX;
         }
         self.catalog.archived_below.load(Ordering::Relaxed)
+    }
+
+    /// Whether the archive has the entry that last created, stored or dropped a database.
+    pub fn has_archived_state_of(&self, database: &super::Database) -> bool {
+        self.has_archived(self.state_index(database))
+    }
+
+    /// The index of that entry, or a later one.
+    pub fn state_index(&self, database: &super::Database) -> u64 {
+        let stored = database.stored_below.load(Ordering::Relaxed).saturating_sub(1);
+        stored.max(self.catalog.loaded_index.load(Ordering::Acquire))
+    }
+
+    /// Waits until the archive has the entry at `index`. The group must have an archiver.
+    pub async fn wait_for_archived_index(&self, index: u64) {
+        let mut pauses = POLL;
+        while !self.has_archived(index) {
+            self.fencing.wake_archiver();
+            pauses.wait().await;
+        }
     }
 
     /// Records that the entries before `below` are archived, so the log need not keep them for the archive.
@@ -123,7 +148,7 @@ impl Group {
     pub async fn let_all_go(&self) {
         let newest = self.metrics().snapshot.expect("a snapshot").index;
         self.raft.trigger().purge_log(newest).await.expect("asked");
-        let wait = self.raft.wait(Some(std::time::Duration::from_secs(30)));
+        let wait = self.raft.wait(Some(Duration::from_secs(30)));
         let is_gone = |metrics: &openraft::RaftMetrics<orion_raft::raft::Types>| {
             metrics.purged.is_some_and(|id| id.index >= newest)
         };

@@ -95,8 +95,8 @@ pub struct Database {
     pub write_regions: WriteRegions,
     /// The highest page count of the base since it last shrank by half.
     pub(crate) most_pages: AtomicU32,
-    /// The index after the newest entry that records a checkpoint of this database. 0 if a snapshot covers
-    /// that entry.
+    /// The index after the newest entry that records a checkpoint or the drop of this database. 0 if a
+    /// snapshot covers that entry.
     pub stored_below: AtomicU64,
     /// The index and the durability of its newest commit. See [`Database::newest_commit`].
     pub(super) last_commit: AtomicU64,
@@ -114,6 +114,10 @@ pub struct Database {
     pub writing_base: tokio::sync::Mutex<()>,
     /// The start versions of the epochs after the first.
     pub(super) origins: Vec<Origin>,
+    /// Present in an adopted database until its owner record is known to exist.
+    pub(super) unclaimed: ArcSwapOption<entry::Unclaimed>,
+    /// When a packed database left a base that may still exist, in Unix milliseconds. Otherwise 0.
+    pub left_base_at_ms: AtomicU64,
 }
 
 /// The beginning of an epoch that followed another one.
@@ -164,6 +168,8 @@ impl Database {
             parts: Mutex::default(),
             writing_base: tokio::sync::Mutex::default(),
             origins: Vec::new(),
+            unclaimed: ArcSwapOption::empty(),
+            left_base_at_ms: 0.into(),
         }
     }
 
@@ -204,7 +210,7 @@ impl Database {
     pub const VIEWS: DatabaseId = DatabaseId::from_bytes([0; 16]);
 
     /// The number in the path of its base. A move within one root keeps the base. A recovery, a rebuild, a
-    /// large commit and a move between roots create a new one.
+    /// large commit and a move between roots create a new one. For a packed database it is the pack's number.
     pub fn base_epoch(&self) -> Epoch {
         self.base_of(&self.published.load())
     }
@@ -233,6 +239,9 @@ impl Database {
     pub(super) fn take_over(&self, other: &Database) {
         self.destination.store(other.destination.load_full());
         self.last.store(other.last.load_full());
+        self.unclaimed.store(other.unclaimed.load_full());
+        let left_base_at_ms = other.left_base_at_ms.load(Ordering::Relaxed);
+        self.left_base_at_ms.store(left_base_at_ms, Ordering::Relaxed);
         *self.state.write() = *other.state.read();
         self.limits.store(other.limits.load_full());
         self.token_keys.store(other.token_keys.load_full());

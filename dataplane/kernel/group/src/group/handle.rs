@@ -124,6 +124,7 @@ pub struct Group {
     pub(super) peers: Option<Arc<Peers>>,
     /// `None` without peers, because a single member always has a quorum.
     deferred: Option<Arc<Deferred>>,
+    pub(super) held_commits: super::batches::HeldCommits,
     pub(super) options: Options,
     pub(super) read_indexes: ReadIndexes,
     pub(super) renewals: Renewals,
@@ -278,6 +279,7 @@ impl Group {
             written_late: parking_lot::Mutex::default(),
             snapshot_bytes: AtomicU64::new(0),
             made_small: parking_lot::Mutex::default(),
+            held_commits: Default::default(),
             deferred: peers.is_some().then(Arc::default),
             peers,
             options,
@@ -559,23 +561,24 @@ impl Group {
     /// Like [`Group::write`], but holds `change` until the outcome is known, even if the caller stops
     /// waiting.
     pub async fn write_within(&self, change: Option<Change>, kind: Kind) -> Result<Option<Version>, Error> {
+        written(self.outcome_of(change, Proposal::new(kind)).await?)
+    }
+
+    pub(super) async fn outcome_of(
+        &self,
+        change: Option<Change>,
+        proposal: Proposal,
+    ) -> Result<Outcome, Error> {
         let (sender, receiver) = oneshot::channel();
         let on_outcome = move |outcome| {
             drop(change);
             drop(sender.send(outcome));
         };
-        self.propose(Proposal::new(kind), on_outcome)
-            .map_err(|why| match why {
-                NotProposed::NotLeader => Error::NotLeader,
-                NotProposed::DiskFull | NotProposed::Overloaded => Error::Stopped(why.to_string()),
-            })?;
-        match receiver.await.unwrap_or(Outcome::Unknown) {
-            Outcome::Applied(Applied::Done(version)) => Ok(version),
-            Outcome::Applied(Applied::Nothing) => Ok(None),
-            Outcome::Applied(Applied::Refused(refused)) => Err(Error::Refused(refused)),
-            Outcome::NotLeader => Err(Error::NotLeader),
-            Outcome::Unknown => Err(Error::Unknown),
-        }
+        self.propose(proposal, on_outcome).map_err(|why| match why {
+            NotProposed::NotLeader => Error::NotLeader,
+            NotProposed::DiskFull | NotProposed::Overloaded => Error::Stopped(why.to_string()),
+        })?;
+        Ok(receiver.await.unwrap_or(Outcome::Unknown))
     }
 
     /// Index of the newest entry that is applied here.
@@ -638,7 +641,8 @@ pub(super) fn lags_behind(newest: Option<u64>, below: u64) -> bool {
 /// Whether a small proposal helps to shrink an overlay, a local snapshot, the log or the object store. On a
 /// full disk such a proposal may use the log's reserve. Otherwise no space could ever be freed.
 fn frees_space(proposal: &Proposal) -> bool {
-    match &proposal.command.kind {
+    (proposal.command.each().iter()).all(|command| match &command.kind {
+        Some(Kind::SetObject(set)) => set.kind == <super::Pack as super::Setting>::KIND,
         Some(
             Kind::Materialized(_) | Kind::Unpin(_) | Kind::Drop(_) | Kind::Purged(_) | Kind::Archived(_),
         ) => true,
@@ -649,6 +653,17 @@ fn frees_space(proposal: &Proposal) -> bool {
         // Drops the chunks of a failed transaction.
         Some(Kind::Pages(part)) => part.pages.is_empty(),
         _ => false,
+    })
+}
+
+/// The result of a command for [`Group::write`].
+pub(super) fn written(outcome: Outcome) -> Result<Option<Version>, Error> {
+    match outcome {
+        Outcome::Applied(Applied::Done(version)) => Ok(version),
+        Outcome::Applied(Applied::Nothing | Applied::Each(_)) => Ok(None),
+        Outcome::Applied(Applied::Refused(refused)) => Err(Error::Refused(refused)),
+        Outcome::NotLeader => Err(Error::NotLeader),
+        Outcome::Unknown => Err(Error::Unknown),
     }
 }
 

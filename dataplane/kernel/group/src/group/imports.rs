@@ -172,18 +172,35 @@ impl Catalog {
             return Err(Refused::Object);
         }
         // The restore of an empty database has no pages.
-        if import.page_count > 0 {
+        if let Some(commit) = &import.commit {
+            let first = first_version(&database, commit).ok_or(Refused::Malformed)?;
+            database.published.store(Arc::new(first));
+        } else if import.page_count > 0 {
             database.published.store(Arc::new(imported_snapshot(id, import)?));
         }
         database.set_policy(import.policy);
         database.set_token_keys(import.token_keys.clone());
-        if !self.insert(database) {
+        if !self.insert(Arc::clone(&database)) {
             return Err(Refused::Taken);
+        }
+        if import.commit.is_some() {
+            self.count(&database.published.load());
+            self.mark(id, true);
         }
         // Last: a missing marker and a missing database together mean that the base may be deleted.
         self.objects.set(&set(id, import.marker, Bytes::new()), index);
         Ok(())
     }
+}
+
+/// The version that `commit` makes of an empty database.
+fn first_version(database: &Database, commit: &entry::Commit) -> Option<Snapshot> {
+    let body = commit
+        .body()
+        .ok()
+        .filter(|body| body.database() == Some(database.id))?;
+    let chain = Chain::START.next(&commit.body);
+    database.published.load().apply(&body, &[], chain, &[])
 }
 
 fn imported_snapshot(id: DatabaseId, import: &entry::Import) -> Result<Snapshot, Refused> {

@@ -19,12 +19,12 @@ use orion_api::{DatabaseId, Epoch, Version};
 use orion_core::background_io::Urgent;
 use orion_core::contention;
 use orion_core::durable;
-use orion_core::entry::{self, Commit, CommitBody, Kind, NewBase, Prepared, Proposal};
+use orion_core::entry::{self, Command, Commit, CommitBody, Images, Kind, NewBase, Prepared, Proposal};
 use orion_core::page::{Chain, Extent, PageSize};
 use orion_raft::raft::{
     Applied, Entry, LogId, Refused, SnapshotFile, StoredMembership, Types, end_inline_run,
 };
-use orion_storage::base::{Checkpoint, Header};
+use orion_storage::base::{Bases, Checkpoint, Header};
 use orion_storage::overlay::{Pages, Snapshot};
 use std::io;
 use std::path::PathBuf;
@@ -34,6 +34,9 @@ use tokio::task::JoinHandle;
 
 /// Copying and checksumming this many bytes of pages takes a millisecond or two.
 const LARGE_BYTES: u64 = 4 << 20;
+
+/// So does applying this many small commands.
+const LARGE_BATCH: usize = 256;
 
 /// openraft's side of the catalog.
 pub(crate) struct Machine {
@@ -151,11 +154,7 @@ impl Machine {
                 self.catalog.departed.write().extend(left);
                 Applied::Nothing
             }
-            EntryPayload::Normal(proposal) => {
-                let applied = self.apply_command(proposal);
-                (proposal.command.kind.iter()).for_each(|kind| self.catalog.touch_for(kind, id.index));
-                applied.map_or_else(Applied::Refused, Applied::Done)
-            }
+            EntryPayload::Normal(proposal) => self.apply_proposal(proposal),
         };
         // Count at least one byte: an empty entry also pins its log segment until a snapshot covers it.
         let bytes = match &entry.payload {
@@ -191,9 +190,43 @@ impl Machine {
         })
     }
 
-    fn apply_command(&self, proposal: &Proposal) -> Result<Option<Version>, Refused> {
-        match proposal.command.kind.as_ref().ok_or(Refused::Malformed)? {
-            Kind::Commit(commit) => self.commit(commit, proposal).map(Some),
+    fn apply_proposal(&self, proposal: &Proposal) -> Applied {
+        let apply = |command: &Command, images: Option<&Images>| {
+            let applied = self.apply_command(command, images, proposal.len());
+            (command.kind.iter()).for_each(|kind| self.catalog.touch_for(kind, self.index()));
+            applied.map_or_else(Applied::Refused, Applied::Done)
+        };
+        let Some(Kind::Batch(batch)) = &proposal.command.kind else {
+            return apply(&proposal.command, Some(&proposal.images));
+        };
+        let images = proposal.batch_images.as_deref().unwrap_or_default();
+        let each = batch.commands.iter().enumerate();
+        let each = each.map(|(position, command)| apply(command, images.get(position)));
+        Applied::Each(block_in_place_if(batch.commands.len() > LARGE_BATCH, || {
+            each.collect()
+        }))
+    }
+
+    fn apply_command(
+        &self,
+        command: &Command,
+        images: Option<&Images>,
+        entry_bytes: usize,
+    ) -> Result<Option<Version>, Refused> {
+        match command.kind.as_ref().ok_or(Refused::Malformed)? {
+            Kind::Commit(commit) => self.commit(commit, images).map(Some),
+            Kind::Batch(_) => Err(Refused::Malformed),
+            Kind::Adopt(adopt) => self.catalog.apply_adopt(adopt, self.index()).map(|()| None),
+            Kind::Claimed(claimed) => {
+                let id = database_id(&claimed.database)?;
+                self.catalog.apply_claimed(id, claimed).map(|()| None)
+            }
+            Kind::BasesDeleted(deleted) => {
+                let left_at_ms = &self.owned(&deleted.database)?.left_base_at_ms;
+                let cleared =
+                    left_at_ms.compare_exchange(deleted.left_at_ms, 0, Ordering::Relaxed, Ordering::Relaxed);
+                cleared.map(|_| None).map_err(|_| Refused::Version)
+            }
             Kind::Pages(pages) => self.pages_part(pages).map(|()| None),
             Kind::Create(create) => self.create(create).map(|()| None),
             Kind::Import(import) => {
@@ -266,7 +299,7 @@ impl Machine {
             }
             Kind::Heartbeat(()) => Ok(None),
             Kind::Follow(follow) => {
-                let is_large = follow.steps.len() > 64 || proposal.len() > 256 << 10;
+                let is_large = follow.steps.len() > 64 || entry_bytes > 256 << 10;
                 let apply = || self.catalog.apply_follow(follow, &self.pages, self.index());
                 block_in_place_if(is_large, apply).map(|()| None)
             }
@@ -309,7 +342,7 @@ impl Machine {
     }
 
     /// Applies a commit if it satisfies the `rules` and continues its database's hash chain.
-    fn commit(&self, commit: &Commit, proposal: &Proposal) -> Result<Version, Refused> {
+    fn commit(&self, commit: &Commit, images: Option<&Images>) -> Result<Version, Refused> {
         fail::fail_point!("machine::commit");
         let body = commit.body().map_err(|_| Refused::Malformed)?;
         let database = self.active(&body.database)?;
@@ -338,7 +371,7 @@ impl Machine {
         let page_bytes = body.pages.len() as u64 * u64::from(body.page_size);
         let is_large = !parts.is_empty() || page_bytes >= LARGE_BYTES || (is_cut && before.is_large());
         let publish = move || {
-            let images = proposal.images.upgrade();
+            let images = images.and_then(Images::upgrade);
             let images = images.as_deref().map_or(&[][..], Vec::as_slice);
             let next = before.apply(&body, &parts, chain, images);
             let next = next.ok_or(Refused::Malformed)?;
@@ -443,6 +476,7 @@ impl Machine {
 
     fn drop_database(&self, drop: &entry::Drop) -> Result<(), Refused> {
         let database = self.active(&drop.database)?;
+        self.note_stored(&database);
         database.mark_dropped(drop.dropped_at_ms);
         self.catalog.forget_pending(&database);
         self.catalog.release_name(&database);
@@ -497,13 +531,24 @@ impl Machine {
         let before = database.published.load_full();
         let (epoch, version) = (Epoch(materialized.epoch), Version(materialized.version));
         let base = materialized.base.map(Epoch);
+        let was_packed = before.checkpoint.as_ref().map(|at| at.is_packed());
+        let pack = base.filter(|base| Bases::is_pack(*base));
+        let pack = pack
+            .map(|number| self.usable_pack(&database, number))
+            .transpose()?;
+        let position = Position::of(&before);
         match (base, &materialized.replaces) {
-            (None, None) => rules::materialized(&Position::of(&before), epoch, version)?,
-            _ => rules::rebuilt(&Position::of(&before), epoch, version)?,
+            (None, _) if was_packed == Some(true) => return Err(Refused::Version),
+            (None, None) => rules::materialized(&position, epoch, version)?,
+            (Some(_), None) if pack.is_some() => rules::materialized(&position, epoch, version)?,
+            (Some(_), None) if was_packed == Some(true) => rules::unpacked(&position, epoch, version)?,
+            _ => rules::rebuilt(&position, epoch, version)?,
         }
         if let Some(replaced) = &materialized.replaces {
             // A move may already have chosen the current checkpoint of a fenced database for its offer.
-            self.active(&materialized.database)?;
+            if pack.is_none() {
+                self.active(&materialized.database)?;
+            }
             if (before.checkpoint.as_ref()).is_none_or(|at| at.id.as_bytes()[..] != replaced[..]) {
                 return Err(Refused::Version);
             }
@@ -519,8 +564,12 @@ impl Machine {
             id: uuid::Uuid::from_bytes(id),
             version,
         };
-        let marker = base.map(|base| self.catalog.rebuild_marker(database.id, base));
+        let marker =
+            (base.filter(|_| pack.is_none())).map(|base| self.catalog.rebuild_marker(database.id, base));
         let marker = marker.transpose()?;
+        if let Some(pack) = pack.filter(|_| was_packed == Some(false)) {
+            database.left_base_at_ms.store(pack.at_ms, Ordering::Relaxed);
+        }
         self.note_stored(&database);
         let is_large = before.is_large();
         let publish = move || {
@@ -546,6 +595,17 @@ impl Machine {
             block_in_place_if(true, || self.catalog.trim_version_index(most / 4 * 3));
         }
         Ok(())
+    }
+
+    /// INVARIANT: a pack that may be deleted gains no user, and a database that is moving stays in its base,
+    /// because packs belong to one group. Tested by `an_image_is_refused_in_a_retired_pack_or_during_a_move`.
+    fn usable_pack(&self, database: &Database, number: Epoch) -> Result<super::Pack, Refused> {
+        if database.is_leaving() || self.catalog.moves.departure_of(database.id).is_some() {
+            return Err(Refused::Fenced);
+        }
+        let pack = self.catalog.pack(number);
+        pack.filter(|pack| pack.retired_at_ms.is_none())
+            .ok_or(Refused::Object)
     }
 
     fn note_stored(&self, database: &Database) {

@@ -7,7 +7,9 @@
 //! INVARIANT: a node applies only committed entries, and responds only from applied state.
 
 mod acting;
+mod adoption;
 mod archived;
+mod batches;
 mod catalog;
 mod catch_up;
 mod change;
@@ -34,6 +36,7 @@ mod member;
 mod membership;
 pub mod moves;
 mod objects;
+mod packs;
 pub mod pair;
 mod parts;
 mod pending;
@@ -68,6 +71,7 @@ pub use imports::{ImportMarker, imported_header};
 pub use lease::{lease_expiry, lease_length};
 pub(crate) use machine::Machine;
 pub use objects::{Object, ObjectKey};
+pub use packs::Pack;
 pub use parts::PartsHash;
 pub use replay::{Replay, found};
 pub use replicas::Replicas;

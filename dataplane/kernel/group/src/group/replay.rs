@@ -24,7 +24,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The state of a group while its archived log is replayed.
 pub struct Replay {
@@ -89,13 +89,18 @@ impl Replay {
         }
         match self.catalog.moves.departure_of(database.id) {
             Some(record) => self.catalog.recover_complete(&record, now_ms())?,
-            None => {
-                let (group, endpoint) = (owner.group.clone(), None);
-                self.catalog
-                    .mark_moved(database, Destination { group, endpoint }, now_ms());
-            }
+            None => self.note_destination(database, owner.group.clone()),
         }
         Ok(())
+    }
+
+    /// Records that `group` now owns a database that has no running move.
+    pub(crate) fn note_destination(&self, database: &Database, group: GroupName) {
+        let destination = Destination {
+            group,
+            endpoint: None,
+        };
+        self.catalog.mark_moved(database, destination, now_ms());
     }
 
     /// Fails the running move of a database that the recovery has taken into its next epoch.
@@ -115,6 +120,13 @@ impl Replay {
         let nodes = self.machine.membership().membership().nodes();
         let addresses = nodes.map(|(_, node)| node.address.clone());
         addresses.filter(|address| !address.is_empty()).collect()
+    }
+
+    /// Removes the table of packs, which another group has inherited.
+    pub(crate) fn forget_packs(&self) {
+        let mut objects = self.catalog.objects.all();
+        objects.retain(|object| object.key.kind != <super::Pack as super::Setting>::KIND);
+        self.catalog.objects.replace(objects);
     }
 
     /// Writes the seed of a new incarnation to `file`: a local snapshot at `index` that contains `databases`.
@@ -148,12 +160,17 @@ impl Replay {
 impl Database {
     /// Returns a copy of this database in `epoch`, starting at `snapshot`.
     pub(crate) fn in_epoch(&self, epoch: Epoch, snapshot: Snapshot) -> Arc<Database> {
+        Arc::new(self.continued_in(epoch, snapshot))
+    }
+
+    pub(super) fn continued_in(&self, epoch: Epoch, mut snapshot: Snapshot) -> Database {
+        snapshot.epoch = epoch;
         let mut origins = self.origins.clone();
         origins.push(Origin {
             epoch,
             start_version: snapshot.version,
         });
-        let database = Database {
+        Database {
             id: self.id,
             name: self.name.clone(),
             name_position: self.name_position,
@@ -183,8 +200,9 @@ impl Database {
             changed: tokio::sync::Notify::new(),
             writing_base: tokio::sync::Mutex::default(),
             origins,
-        };
-        Arc::new(database)
+            unclaimed: arc_swap::ArcSwapOption::empty(),
+            left_base_at_ms: self.left_base_at_ms.load(Ordering::Relaxed).into(),
+        }
     }
 
     /// Returns a tombstone for this database. A recovery uses it when the archive has no entry for the drop.

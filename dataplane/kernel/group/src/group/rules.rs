@@ -66,6 +66,11 @@ pub(crate) fn rebuilt(at: &Position, epoch: Epoch, version: Version) -> Result<(
         .ok_or(Refused::Version)
 }
 
+/// INVARIANT: a base that replaces a packed image has at least the image's version.
+pub(crate) fn unpacked(at: &Position, epoch: Epoch, version: Version) -> Result<(), Refused> {
+    rebuilt(at, epoch, version).or_else(|_| materialized(at, epoch, version))
+}
+
 /// INVARIANT: the base has every commit of a released database, because the next owner has nothing else.
 /// Tested by `a_release_waits_for_the_last_materialization`.
 pub(crate) fn release(at: &Position) -> Result<(), Refused> {

@@ -71,6 +71,18 @@ impl Catalog {
         objects.map(|object| object.key.name.clone()).collect()
     }
 
+    /// The index of the entry that last wrote a setting, or 0 if there is none.
+    pub(super) fn setting_version<T: Setting>(&self, name: &str) -> u64 {
+        self.objects
+            .get(&key::<T>(name))
+            .map_or(0, |object| object.version)
+    }
+
+    /// The command that replaces a setting as it is now, or deletes it if `value` is `None`.
+    pub(super) fn setting_command<T: Setting>(&self, name: &str, value: Option<&T>) -> Kind {
+        command(key::<T>(name), self.setting_version::<T>(name), value)
+    }
+
     /// The group's placement settings, if they were ever changed.
     pub fn placement(&self) -> Option<GroupPlacement> {
         self.setting("")
@@ -90,31 +102,25 @@ impl Group {
         name: &str,
         value: Option<&T>,
     ) -> Result<(), Error> {
-        let key = key::<T>(name);
-        let before = self.catalog.objects.get(&key).map_or(0, |object| object.version);
-        self.write_setting(change, key, before, value).await
+        let set = self.catalog.setting_command(name, value);
+        self.write_within(change, set).await.map(drop)
     }
 
     /// Records a new group that every member of this one is to start. Refused if the name is recorded.
     pub async fn record_created(&self, change: Change, group: &CreateGroup) -> Result<(), Error> {
         let key = key::<CreateGroup>(group.name.as_str());
-        self.write_setting(Some(change), key, 0, Some(group)).await
+        self.write_within(Some(change), command(key, 0, Some(group)))
+            .await
+            .map(drop)
     }
+}
 
-    async fn write_setting(
-        &self,
-        change: Option<Change>,
-        ObjectKey { kind, name }: ObjectKey,
-        before: u64,
-        value: Option<&impl Serialize>,
-    ) -> Result<(), Error> {
-        let json = |value| serde_json::to_vec(value).expect("settings consist of names and numbers");
-        let set = SetObject {
-            kind,
-            name,
-            before,
-            object: value.map(json).map_or_else(Bytes::new, Bytes::from),
-        };
-        self.write_within(change, Kind::SetObject(set)).await.map(drop)
-    }
+fn command(ObjectKey { kind, name }: ObjectKey, before: u64, value: Option<&impl Serialize>) -> Kind {
+    let json = |value| serde_json::to_vec(value).expect("settings consist of names and numbers");
+    Kind::SetObject(SetObject {
+        kind,
+        name,
+        before,
+        object: value.map(json).map_or_else(Bytes::new, Bytes::from),
+    })
 }

@@ -29,6 +29,13 @@ impl Setting for Profile {
 }
 
 impl Catalog {
+    /// Whether the group has not finished taking over from another.
+    pub fn has_running_takeover(&self) -> bool {
+        let is_running =
+            |record: &TakeoverRecord| record.takeover.status == orion_api::admin::OperationStatus::Running;
+        self.settings().iter().any(is_running)
+    }
+
     /// The group's profile. `None` if its format level has none, so that it is unknown.
     pub fn profile(&self) -> Option<Profile> {
         (self.format_level() >= MOVE_FORMAT).then(|| self.setting("").unwrap_or_default())

@@ -30,6 +30,8 @@ impl Catalog {
         let id = match kind {
             Kind::Create(create) => &create.database,
             Kind::Import(import) => &import.create.database,
+            Kind::Adopt(adopt) => &adopt.database,
+            Kind::Claimed(claimed) if claimed.lost_to.is_some() => &claimed.database,
             Kind::Drop(drop) => &drop.database,
             Kind::Move(step) => &step.database,
             Kind::SetLimits(set) => &set.database,

@@ -74,7 +74,7 @@ struct Stored {
 impl Stored {
     fn of(database: &Database) -> Option<Stored> {
         let checkpoint = database.published.load().checkpoint.as_deref().copied()?;
-        database.is_maintained().then_some(Stored {
+        (database.is_maintained() && !checkpoint.is_packed()).then_some(Stored {
             epoch: database.epoch,
             base: checkpoint.epoch,
             version: checkpoint.version,

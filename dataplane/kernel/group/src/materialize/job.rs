@@ -59,14 +59,21 @@ impl OpenBase {
     }
 }
 
-/// Runs steps 1 to 6 for one database. Returns the version that is now materialized.
+/// Runs steps 1 to 6 for one database, or gives a packed one a base. Returns the version that is now
+/// materialized.
 pub async fn materialize(
     group: &Arc<Group>,
     database: &Arc<group::Database>,
     open: &mut Option<OpenBase>,
 ) -> Result<Version, Error> {
     let _one = database.writing_base.lock().await;
-    let result = attempt(group, database, open, Unchanged::Skip).await;
+    let result = match Bases::is_pack(database.base_epoch()) && database.is_maintained() {
+        true => {
+            *open = None;
+            super::unpack::unpack(group, database).await
+        }
+        false => attempt(group, database, open, Unchanged::Skip).await,
+    };
     if result.is_err() {
         // Fenced, or of unknown state: begin again with the open.
         *open = None;
@@ -118,6 +125,9 @@ async fn attempt(
     let is_unchanged = snapshot.version <= done;
     if (is_unchanged && unchanged == Unchanged::Skip) || !database.is_maintained() {
         return Ok(done);
+    }
+    if database.base_epoch() != base.writer.epoch() {
+        return Err(group::Error::NotLeader.into());
     }
     must_have_checkpoint(&snapshot, &base.writer)?;
     // INVARIANT: no page from a history that differs from the archive's reaches a base. Tested by
@@ -181,6 +191,11 @@ async fn writer(group: &Group, database: &group::Database) -> Result<Writer, Err
     group.check_is_confirmed().await?;
     let bases = &group.pages.bases;
     let named = database.published.load().checkpoint.as_deref().copied();
+    let base = named.map_or_else(|| database.base_epoch(), |named| named.epoch);
+    if Bases::is_pack(base) {
+        // Another leader has packed it since the caller looked.
+        return Err(group::Error::NotLeader.into());
+    }
     let there = match named {
         Some(named) => bases.checkpoints(named.database, named.epoch).await?,
         None => Vec::new(),
@@ -190,7 +205,7 @@ async fn writer(group: &Group, database: &group::Database) -> Result<Writer, Err
     if let Some(named) = named.filter(|named| !there.contains(named)) {
         return Err(lost(&named).into());
     }
-    Ok(bases.writer(database.id, database.base_epoch()).await?)
+    Ok(bases.writer(database.id, base).await?)
 }
 
 /// INVARIANT: changes are written only on top of the checkpoint that the log names. If the base has lost it
@@ -318,7 +333,7 @@ async fn write_pages(
 }
 
 /// Expands deltas to page images on a blocking thread, because that may read the base.
-async fn resolve(
+pub(super) async fn resolve(
     pages: &Arc<Pages>,
     snapshot: &Arc<Snapshot>,
     part: Vec<(PageNo, Version)>,
@@ -341,16 +356,36 @@ pub(super) async fn copy_records(
     snapshot: &Snapshot,
     writer: &mut Writer,
 ) -> Result<(), Error> {
-    let now_ms = bases.clock().earliest_ms();
-    let mut after = snapshot.expiries.earliest().map(|_| (now_ms, Bytes::new()));
-    while let (Some(checkpoint), Some((at_ms, key))) = (&snapshot.checkpoint, &after) {
-        let some = bases.records(checkpoint, (*at_ms, key), RECORDS_AT_ONCE).await?;
-        after = some.last().map(|last| (last.expires_at_ms, last.key.clone()));
-        for record in some.iter().filter(|it| !it.value.is_empty()) {
+    let mut stored = StoredRecords::of(snapshot, bases.clock().earliest_ms());
+    while let Some(some) = stored.next(bases).await? {
+        for record in some {
             (writer.put_record(&record.key, record.expires_at_ms, &record.value)).await?;
         }
     }
     write_records(snapshot, writer, 0).await
+}
+
+/// Reads the records of a snapshot's checkpoint that expire at some time or later.
+pub(super) struct StoredRecords(Option<(Checkpoint, u64, Bytes)>);
+
+impl StoredRecords {
+    pub(super) fn of(snapshot: &Snapshot, from_ms: u64) -> StoredRecords {
+        let checkpoint = snapshot
+            .checkpoint
+            .as_deref()
+            .filter(|_| snapshot.expiries.earliest().is_some());
+        StoredRecords(checkpoint.map(|at| (*at, from_ms, Bytes::new())))
+    }
+
+    pub(super) async fn next(&mut self, bases: &Bases) -> Result<Option<Vec<entry::Record>>, Error> {
+        let Some((at, at_ms, key)) = self.0.take() else {
+            return Ok(None);
+        };
+        let mut some = bases.records(&at, (at_ms, &key), RECORDS_AT_ONCE).await?;
+        self.0 = some.last().map(|last| (at, last.expires_at_ms, last.key.clone()));
+        some.retain(|record| !record.value.is_empty());
+        Ok(Some(some))
+    }
 }
 
 async fn write_records(snapshot: &Snapshot, writer: &mut Writer, now_ms: u64) -> Result<(), Error> {
@@ -417,7 +452,12 @@ async fn tidy_earlier_bases(group: &Group, database: &group::Database, left: Lef
 async fn tidy_base(group: &Arc<Group>, database: &Arc<group::Database>) -> Result<Left, Error> {
     group.check_is_confirmed().await?;
     let (bases, snapshot) = (&group.pages.bases, database.published.load_full());
-    let Some(current) = snapshot.checkpoint.as_deref().copied() else {
+    let Some(current) = snapshot
+        .checkpoint
+        .as_deref()
+        .copied()
+        .filter(|at| !at.is_packed())
+    else {
         return Ok(Left::Little);
     };
     let Some(now_ms) = bases.clock().agreed_ms() else {

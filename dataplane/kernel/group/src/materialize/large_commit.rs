@@ -23,6 +23,7 @@
 //! by `a_large_commit_is_whole_or_absent_after_a_kill_at_each_step`.
 
 use super::job::{BYTES_AT_ONCE, copy_records, start_from, write_overlay};
+use super::unpack::discard;
 use super::{clone_chain, orphans};
 use crate::group::{self, Database, Group, ImportMarker};
 use bytes::Bytes;
@@ -185,7 +186,9 @@ impl LargeCommit<'_> {
             Some(_) if is_applied => {
                 (bases.confirm(database.id, database.base_epoch()).await).map_err(Error::from)
             }
-            Some(marker) if !is_open || group.abandon_base(&marker).await => self.discard(&marker).await,
+            Some(marker) if !is_open || group.abandon_base(&marker).await => {
+                discard(group, &marker).await.map_err(Error::from)
+            }
             _ => Ok(()),
         };
         orphans::note(group, database, !is_applied);
@@ -218,14 +221,6 @@ impl LargeCommit<'_> {
         }
     }
 
-    /// Deletes a base that no entry can use any more, and its marker.
-    async fn discard(&self, marker: &ImportMarker) -> Result<(), Error> {
-        if let Some(base) = marker.rebuilds {
-            self.group.pages.bases.delete_base(marker.database, base).await?;
-        }
-        Ok(self.group.unmark_base(marker).await?)
-    }
-
     /// Steps 1 to 3.
     async fn store(&self, attempt: &mut Attempt) -> Result<Commit, Error> {
         let (group, database, bases) = (self.group, self.database, &self.group.pages.bases);
@@ -237,7 +232,7 @@ impl LargeCommit<'_> {
         if let Some(earlier) = group.catalog.import_marker(database.id)
             && group.abandon_base(&earlier).await
         {
-            self.discard(&earlier).await?;
+            discard(group, &earlier).await?;
         }
         let base = Bases::number_for_commit(database.epoch);
         attempt.marker = Some(group.mark_base(database.id, &database.name, Some(base)).await?);

@@ -1,5 +1,5 @@
 //! Materialization writes committed pages from the overlay to the database's base in the object store, which
-//! is their permanent home. Only the leader does it.
+//! is their permanent home. Only the leader does it. Small databases go into [`packs`] instead.
 //!
 //! # Steps
 //! The order matters, because SlateDB's writer epoch shows which node opened a base last, not which is the
@@ -33,17 +33,22 @@ pub mod large_commit;
 mod merges;
 mod orphans;
 mod outage;
+mod packs;
 mod scheduler;
+mod unpack;
 
 #[cfg(any(test, feature = "testing"))]
-pub use job::{Left, OpenBase, materialize, tidy};
-pub use job::{check, start_from};
+pub use job::{Left, OpenBase, tidy};
+pub use job::{check, materialize, start_from};
 pub(crate) use job::{is_small, store};
 #[cfg(any(test, feature = "testing"))]
 pub use merges::merge;
 pub use orphans::keep_sweeping;
 #[cfg(any(test, feature = "testing"))]
 pub use orphans::sweep;
+#[cfg(any(test, feature = "testing"))]
+pub use packs::{Packed, collect_packs, pack};
+pub use packs::{packs_kept_for, uses_packs};
 pub use scheduler::{Options, Scheduler};
 
 /// Why a materialization failed. No data is lost, and the materialization is retried.

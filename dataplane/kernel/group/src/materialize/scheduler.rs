@@ -15,6 +15,7 @@ use super::flush_age::{FlushAge, Overlay};
 use super::job::{Left, OpenBase, is_small, materialize, tidy};
 use super::merges::Merges;
 use super::outage::Outage;
+use super::packs::{Packed, Packer};
 use crate::archive;
 use crate::group::{self, Group, Groups};
 use orion_api::{DatabaseId, Epoch};
@@ -54,6 +55,8 @@ pub struct Options {
     pub idle: Duration,
     /// Bases open at once.
     pub open_max: usize,
+    /// Databases of up to this size are stored in packs. With 0, each has a base.
+    pub pack_bytes: u64,
 }
 
 impl Options {
@@ -73,6 +76,7 @@ impl Options {
             merges_at_once: if store.is_remote() { 8 } else { 2 },
             idle: Duration::from_secs(120),
             open_max: 64,
+            pack_bytes: 1 << 20,
         }
     }
 
@@ -108,6 +112,9 @@ pub struct Scheduler {
     busy: HashMap<task::Id, DatabaseId>,
     places: ConcurrencyLimit<task::Id>,
     merges: Merges,
+    packer: Packer,
+    /// Whether a database is due for more than its age.
+    is_pressing: bool,
     outage: Outage,
 }
 
@@ -124,6 +131,9 @@ const POLLS_APART: u32 = 5;
 
 /// The delay after a failed attempt.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
+
+/// The delay for a database that a pack could not take.
+const SKIPPED_FOR: Duration = Duration::from_millis(100);
 
 /// After damage, the delay doubles up to this. Each attempt uses a slot that all databases share, and may
 /// leave an object behind. The delay is no longer because writes are refused meanwhile, and apparent damage
@@ -143,6 +153,8 @@ impl Scheduler {
         let merges = Merges::new(Arc::clone(&group), options.merges_at_once);
         let places = ConcurrencyLimit::new(&options);
         Scheduler {
+            packer: Packer::new(Arc::clone(&group), &options),
+            is_pressing: false,
             group,
             groups,
             options,
@@ -177,6 +189,7 @@ impl Scheduler {
                 _ = ticks.tick() => {}
                 () = asked => {}
                 () = self.merges.next() => continue,
+                Some(results) = self.packer.next() => self.packed(results),
                 Some(ended) = self.tasks.join_next_with_id() => {
                     let ended = self.ended(ended);
                     if ended.is_none_or(|id| !self.urgent.contains(&id)) {
@@ -190,7 +203,10 @@ impl Scheduler {
             if group.serves() {
                 let began = Instant::now();
                 self.merges.want_deep_bases();
-                self.due = self.due();
+                let (small, others): (Vec<_>, Vec<_>) =
+                    self.due().into_iter().partition(|due| self.packer.takes(due));
+                self.packer.begin(small, self.is_pressing);
+                self.due = others.into();
                 paused_until = began + began.elapsed() * POLLS_APART;
                 self.begin();
             } else {
@@ -206,6 +222,25 @@ impl Scheduler {
         self.merges.end().await;
         while let Some(ended) = self.tasks.join_next_with_id().await {
             self.ended(ended);
+        }
+        self.packer.next().await;
+    }
+
+    fn packed(&mut self, results: Vec<(DatabaseId, Packed)>) {
+        let has_progress = results.iter().any(|(_, packed)| matches!(packed, Packed::Stored));
+        for (id, packed) in results {
+            match packed {
+                Packed::Stored => {
+                    self.open.remove(&id);
+                    self.urgent.remove(&id);
+                    self.note_result(id, &Ok(()));
+                }
+                Packed::NeedsBase => drop(self.packer.needs_base.insert(id)),
+                Packed::Failed(error) => self.note_result(id, &Err(error)),
+                // The pack was full.
+                Packed::Skipped if has_progress => {}
+                Packed::Skipped => drop(self.retry_after.insert(id, Instant::now() + SKIPPED_FOR)),
+            }
         }
     }
 
@@ -291,8 +326,7 @@ impl Scheduler {
         let has_failed = !matches!(ended, Ok((_, Ended::Materialization(_, Ok(())))));
         self.places.free(&task, has_failed, Instant::now());
         let id = self.busy.remove(&task)?;
-        let (mut pause, mut is_news) = (RETRY_AFTER, true);
-        let failure = match ended {
+        match ended {
             Ok((_, Ended::Tidying(left))) => {
                 self.cleanups.ended(id, left, Instant::now());
                 if let Left::Unmerged(bytes) = left
@@ -300,7 +334,6 @@ impl Scheduler {
                 {
                     self.merges.want(id, bytes, Tables::All);
                 }
-                None
             }
             Ok((_, Ended::Materialization(open, result))) => {
                 if let Some(mut open) = open {
@@ -309,41 +342,48 @@ impl Scheduler {
                     }
                     self.open.insert(id, *open);
                 }
-                match &result {
-                    Ok(()) => {
-                        self.outage.succeeded(id);
-                        // `count_corrupt` may have set the flag again after the state machine cleared it.
-                        let was_corrupt = self
-                            .corrupt
-                            .remove(&id)
-                            .and_then(|_| self.group.catalog.maintained(id));
-                        if let Some(database) = was_corrupt {
-                            database.is_corrupt.store(false, Ordering::Relaxed);
-                        }
-                    }
-                    Err(error) if error.is_of_damage() => {
-                        let first = Pauses::between(RETRY_AFTER, CORRUPT_RETRY_MAX);
-                        pause = self.corrupt.entry(id).or_insert(first).take();
-                    }
-                    Err(_) => is_news = self.outage.failed(id, Instant::now()),
-                }
-                result.err().map(|error| error_chain::text(&error))
+                self.packer.needs_base.remove(&id);
+                self.note_result(id, &result);
             }
-            Err(panic) => Some(panic.to_string()),
-        };
-        if let Some(error) = failure {
-            match (is_news, self.outage.is_on()) {
-                (true, false) => {
-                    tracing::warn!(database = %id, error, "a database was not materialized; will retry")
-                }
-                (true, true) => {
-                    tracing::warn!(database = %id, error, "no database can be materialized; retrying one at a time until one succeeds")
-                }
-                (false, _) => {}
-            }
-            self.retry_after.insert(id, Instant::now() + pause);
+            Err(panic) => self.retry(id, RETRY_AFTER, Some(panic.to_string())),
         }
         Some(id)
+    }
+
+    fn note_result(&mut self, id: DatabaseId, result: &Result<(), Error>) {
+        match result {
+            Ok(()) => {
+                self.outage.succeeded(id);
+                // `count_corrupt` may have set the flag again after the state machine cleared it.
+                let was_corrupt = (self.corrupt.remove(&id)).and_then(|_| self.group.catalog.maintained(id));
+                if let Some(database) = was_corrupt {
+                    database.is_corrupt.store(false, Ordering::Relaxed);
+                }
+            }
+            Err(error) if error.is_of_damage() => {
+                let first = Pauses::between(RETRY_AFTER, CORRUPT_RETRY_MAX);
+                let pause = self.corrupt.entry(id).or_insert(first).take();
+                self.retry(id, pause, Some(error_chain::text(error)));
+            }
+            Err(error) => {
+                let is_news = self.outage.failed(id, Instant::now());
+                self.retry(id, RETRY_AFTER, is_news.then(|| error_chain::text(error)));
+            }
+        }
+    }
+
+    /// Delays the next attempt, and logs the `error` if there is a new one.
+    fn retry(&mut self, id: DatabaseId, pause: Duration, error: Option<String>) {
+        match (error, self.outage.is_on()) {
+            (Some(error), false) => {
+                tracing::warn!(database = %id, error, "a database was not materialized; will retry")
+            }
+            (Some(error), true) => {
+                tracing::warn!(database = %id, error, "no database can be materialized; retrying one at a time until one succeeds")
+            }
+            (None, _) => {}
+        }
+        self.retry_after.insert(id, Instant::now() + pause);
     }
 
     /// Flags databases as corrupt while this node is the leader, until they are materialized again. After
@@ -388,7 +428,7 @@ impl Scheduler {
             .retain(|id| catalog.maintained(id).is_some_and(is_dirty));
         let (urgent, options, outage) = (&self.urgent, &self.options, &self.outage);
         let freed = |id, bytes| if outage.has_failed(id) { 0 } else { bytes };
-        let busy: HashSet<DatabaseId> = self.busy.values().copied().collect();
+        let busy: HashSet<DatabaseId> = self.busy.values().chain(&self.packer.busy).copied().collect();
         // Do not use this group's own total, which briefly includes overlays that are already materialized.
         let mut node_bytes = self
             .groups
@@ -413,10 +453,13 @@ impl Scheduler {
         let groups = self.groups.all().len();
         let old = self.flush_age.due(overlays.collect(), options, groups, now);
         dirty.sort_by_key(|(bytes, database)| Reverse((urgent.contains(&database.id), *bytes)));
+        let mut is_pressing = false;
         dirty.retain(|(bytes, database)| {
             let is_old = old.contains(&database.id);
             let is_over = node_bytes > options.node_bytes / 4 * 3;
-            let is_due = is_old || is_over || *bytes >= options.flush_bytes || urgent.contains(&database.id);
+            let presses = is_over || *bytes >= options.flush_bytes || urgent.contains(&database.id);
+            is_pressing |= presses && self.packer.takes(database);
+            let is_due = is_old || presses;
             if is_due {
                 node_bytes = node_bytes.saturating_sub(freed(database.id, *bytes));
             }
@@ -426,6 +469,7 @@ impl Scheduler {
             let goes_last = outage.has_failed(database.id) && !urgent.contains(&database.id);
             (is_small(&database.published.load()), goes_last)
         });
+        self.is_pressing = is_pressing;
         // A database that is neither due nor running has no waiting writers.
         let due = dirty.iter().map(|(_, database)| database.id).chain(busy);
         self.urgent = due.filter(|id| self.urgent.contains(id)).collect();

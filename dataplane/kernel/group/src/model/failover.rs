@@ -1,4 +1,4 @@
-//! A stateright model of the lease, the seal and the claims of a takeover (`takeover.rs` in
+//! A stateright model of the lease, the seal and the claims of a takeover (`takeover/mod.rs` in
 //! `orion-placement`), with a living source and two takers that may crash.
 //!
 //! One taker is automatic. The other is a person's forced promotion, which does not wait for silence. The

@@ -23,6 +23,7 @@
 //! To model a new protocol, add a file with its steps, a bound to [`Scope`], and an [`InjectedBug`] for each
 //! of its rules.
 
+mod adoption;
 mod failover;
 mod group;
 mod large_commit;
@@ -31,6 +32,7 @@ mod machine;
 mod materializer;
 mod moves;
 mod on_demand;
+mod packs;
 mod properties;
 mod store;
 mod takeover;

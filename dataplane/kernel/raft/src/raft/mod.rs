@@ -106,6 +106,8 @@ pub enum Applied {
     Done(Option<Version>),
     /// Refused, the same way on every member: certainly without effect.
     Refused(Refused),
+    /// The result for each command of a batch.
+    Each(Vec<Applied>),
 }
 
 /// Why the state machine refused a command.
@@ -152,6 +154,7 @@ impl fmt::Display for Applied {
             Applied::Nothing => f.write_str("nothing"),
             Applied::Done(None) => f.write_str("done"),
             Applied::Done(Some(version)) => write!(f, "version {version}"),
+            Applied::Each(results) => write!(f, "{} results", results.len()),
             Applied::Refused(why) => write!(f, "refused: {why}"),
         }
     }

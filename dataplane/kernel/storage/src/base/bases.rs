@@ -107,6 +107,7 @@ pub(super) struct Inner {
     pub(super) options: Options,
     pub(super) cache: Arc<dyn DbCache>,
     readers: Mutex<HashMap<Checkpoint, Slot>>,
+    pub(super) images: super::pack::ImageCache,
     pub(super) merging: Merging,
     pub(super) prefetcher: Prefetcher,
     /// The time with which checkpoints and tables are stamped.
@@ -157,6 +158,7 @@ impl Bases {
             options,
             cache: Arc::new(cache),
             readers: Mutex::default(),
+            images: super::pack::image_cache(),
             merging: Merging::default(),
             wall,
         }))
@@ -190,6 +192,9 @@ impl Bases {
     /// Returns page `no` as of `at`, or `None` if it is not stored. Such a page is either beyond the end or
     /// was never written and reads as zeros. The header tells which.
     pub async fn page(&self, at: &Checkpoint, no: PageNo) -> Result<Option<StoredPage>, Error> {
+        if at.is_packed() {
+            return Ok(self.image(at).await?.page(no));
+        }
         let reader = self.reader(at).await?;
         self.or_gone(at, reader.page(no).await).await
     }
@@ -200,6 +205,10 @@ impl Bases {
         at: &Checkpoint,
         range: RangeInclusive<PageNo>,
     ) -> Result<Vec<(PageNo, StoredPage)>, Error> {
+        if at.is_packed() {
+            let image = self.image(at).await?;
+            return Ok(image.range(range).take(self.0.options.read_ahead_max).collect());
+        }
         let reader = self.reader(at).await?;
         let pages = reader.pages(range, self.0.options.read_ahead_max).await;
         self.or_gone(at, pages).await
@@ -207,12 +216,18 @@ impl Bases {
 
     /// What `at` holds.
     pub async fn header(&self, at: &Checkpoint) -> Result<Header, Error> {
+        if at.is_packed() {
+            return Ok(self.image(at).await?.header);
+        }
         let reader = self.reader(at).await?;
         self.or_gone(at, reader.header().await).await
     }
 
     /// The record `key` as of `at`.
     pub async fn record(&self, at: &Checkpoint, key: &[u8]) -> Result<Option<Bytes>, Error> {
+        if at.is_packed() {
+            return Ok(self.image(at).await?.record(key));
+        }
         let reader = self.reader(at).await?;
         self.or_gone(at, reader.record(key).await).await
     }
@@ -225,6 +240,17 @@ impl Bases {
         now_ms: u64,
         max: usize,
     ) -> Result<Vec<(Bytes, u64)>, Error> {
+        if at.is_packed() {
+            let records = self
+                .image(at)
+                .await?
+                .expiring((now_ms.saturating_add(1), &[]), max);
+            return Ok(Vec::from_iter(
+                records
+                    .into_iter()
+                    .map(|record| (record.key, record.expires_at_ms)),
+            ));
+        }
         let reader = self.reader(at).await?;
         self.or_gone(at, reader.record_keys(now_ms, max).await).await
     }
@@ -237,6 +263,9 @@ impl Bases {
         after: (u64, &[u8]),
         max: usize,
     ) -> Result<Vec<Record>, Error> {
+        if at.is_packed() {
+            return Ok(self.image(at).await?.expiring(after, max));
+        }
         let reader = self.reader(at).await?;
         self.or_gone(at, reader.records(after, max).await).await
     }
@@ -254,8 +283,12 @@ impl Bases {
     }
 
     /// Creates the base of `epoch` with the content of `at`, without copying pages. It may be repeated with
-    /// the same checkpoint. The base of `at` must be kept while it [has clones](Bases::has_clones).
+    /// the same checkpoint. The base of `at` must be kept while it [has clones](Bases::has_clones). An
+    /// image in a pack is copied.
     pub async fn clone_at(&self, at: &Checkpoint, epoch: Epoch) -> Result<(), Error> {
+        if at.is_packed() {
+            return self.unpack(at, epoch).await;
+        }
         self.confirm(at.database, at.epoch).await?;
         super::clone::clone_at(self, at, epoch).await
     }
@@ -344,6 +377,7 @@ impl Bases {
     /// after a crash.
     pub async fn purge(&self, database: DatabaseId) -> Result<(), Error> {
         self.0.readers.lock().retain(|at, _| at.database != database);
+        self.0.images.retain(|at, _| at.database != database);
         // A running merge would keep writing objects that nothing deletes later.
         let _guard = self.without_merges(database, self.0.merging.lock(database)).await;
         self.delete_database(database).await
@@ -352,6 +386,7 @@ impl Bases {
     /// Closes the reader of a checkpoint that a newer one has replaced.
     pub fn forget(&self, at: &Checkpoint) {
         self.0.readers.lock().remove(at);
+        self.0.images.remove(at);
     }
 
     /// Closes the readers that were unused for `idle`. Reads in progress still complete.

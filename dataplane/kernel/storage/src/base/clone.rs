@@ -31,6 +31,9 @@ pub struct Depth {
 impl Bases {
     /// Reads the depth of the base of `at`.
     pub async fn depth(&self, at: &Checkpoint) -> Result<Depth, Error> {
+        if at.is_packed() {
+            return Ok(Depth::default());
+        }
         let gone = || Error::CheckpointGone(*at);
         let newest = garbage::newest_manifest(self, at.database, at.epoch)
             .await?

@@ -49,6 +49,16 @@ pub enum Error {
         #[source]
         source: Option<Box<slatedb::Error>>,
     },
+    /// The image of a small database is not what was written.
+    #[error("the image of {database} in {path} {how}")]
+    Pack {
+        /// The database.
+        database: DatabaseId,
+        /// The pack.
+        path: Path,
+        /// What is wrong.
+        how: &'static str,
+    },
     /// A merge of the base's tables failed repeatedly.
     #[error(
         "the tables of {database} cannot be merged: a table may be damaged; see the SlateDB errors in the log"
@@ -106,7 +116,7 @@ impl Error {
     pub fn kind(&self) -> Kind {
         match self {
             Error::Fenced { .. } => Kind::Fenced,
-            Error::Corrupt { .. } | Error::MergeFails { .. } => Kind::Corrupt,
+            Error::Corrupt { .. } | Error::Pack { .. } | Error::MergeFails { .. } => Kind::Corrupt,
             Error::CheckpointGone(_) => Kind::NotFound,
             Error::Format { .. } => Kind::Invalid,
             Error::Store(error) => of_store(error.kind()),

@@ -17,6 +17,8 @@
 //! `<epoch>` has 20 digits; [`numbers`] lists its exceptions. There is no `wal/`: see [`no_wal`]. [`format`]
 //! describes keys and values.
 //!
+//! A small database has an image in a [`pack`] instead. [`Bases`] reads and clones both alike.
+//!
 //! ## Rules
 //! - INVARIANT: readers never read SlateDB's latest state, only a [`Checkpoint`]. [`Writer::checkpoint`]
 //!   creates it once. Until it is deleted, no write, compaction or collection changes its content.
@@ -47,6 +49,7 @@ mod merge;
 mod no_wal;
 mod numbers;
 mod opening;
+mod pack;
 mod prefetch;
 mod reader;
 mod retention;
@@ -66,6 +69,7 @@ pub use error::{Error, Kind};
 pub use format::{Header, StoredPage};
 #[cfg(any(test, feature = "testing"))]
 pub use garbage::tables;
+pub use pack::{DatabaseImage, NewPack};
 pub use retention::Retention;
 pub use sharing::{DEPTH_MAX, StoredBytes};
 pub use survey::{Remedies, Survey};

@@ -22,6 +22,9 @@ const COPY: u64 = 1 << 62;
 /// This bit marks the base of a large commit.
 const COMMIT: u64 = 1 << 61;
 
+/// This bit marks the number of a [pack](super::pack).
+const PACK: u64 = 1 << 63;
+
 fn random(bits: u32) -> u64 {
     // The last 62 bits of a version 4 UUID are random.
     Uuid::new_v4().as_u64_pair().1 & ((1 << bits) - 1)
@@ -44,7 +47,7 @@ impl Bases {
 
     /// Whether a large commit has created the base.
     pub fn is_of_commit(base: Epoch) -> bool {
-        base.0 & (COPY | COMMIT) == COMMIT
+        base.0 & (PACK | COPY | COMMIT) == COMMIT
     }
 
     /// Records that the log has made `base` the database's base. Only that of a large commit needs this.
@@ -67,11 +70,20 @@ impl Bases {
         Epoch(COPY | random(62))
     }
 
+    pub(super) fn number_for_pack() -> Epoch {
+        Epoch(PACK | random(62))
+    }
+
+    /// Whether a base number is that of a pack.
+    pub fn is_pack(base: Epoch) -> bool {
+        base.0 & PACK != 0
+    }
+
     /// The epoch in which a base was created. `None` for a copy, which belongs to no epoch until the owner
     /// chain names it.
     pub fn created_in(base: Epoch) -> Option<Epoch> {
         match (base.0 & !COMMIT) >> RANDOM_BITS {
-            _ if base.0 & COPY != 0 => None,
+            _ if base.0 & (PACK | COPY) != 0 => None,
             0 => Some(base),
             epoch => Some(Epoch(epoch)),
         }

@@ -33,6 +33,9 @@ pub struct StoredBytes {
 impl Bases {
     /// Whether another database can share the tables of `at` within the limits.
     pub async fn can_share(&self, at: &Checkpoint) -> Result<bool, Error> {
+        if at.is_packed() {
+            return self.image(at).await.map(|_| true);
+        }
         let depth = async { Ok(self.reader(at).await?.ancestors().await?.len()) };
         let (depth, newest) = tokio::try_join!(depth, garbage::newest_manifest(self, at.database, at.epoch))?;
         Ok(depth < DEPTH_MAX && newest.is_none_or(|it| garbage::pins(&it).count() < PINS_MAX))
@@ -42,6 +45,13 @@ impl Bases {
     /// [`Error::CheckpointGone`] if `at` has been deleted. After any failure the caller must delete the new
     /// base.
     pub async fn share(&self, at: &Checkpoint, database: DatabaseId, base: Epoch) -> Result<Writer, Error> {
+        if at.is_packed() {
+            let mut writer = self.writer(database, base).await?;
+            // Another database's versions mean nothing in this one.
+            let version = (at.database != database).then_some(orion_api::Version(0));
+            self.unpack_pages(at, &mut writer, version).await?;
+            return Ok(writer);
+        }
         let mut ancestors = Vec::new();
         if at.database != database {
             let reader = self.reader(at).await?;
@@ -76,6 +86,12 @@ impl Bases {
 
     /// The approximate size of the tables of `at`.
     pub async fn stored_bytes(&self, at: &Checkpoint) -> Result<StoredBytes, Error> {
+        if at.is_packed() {
+            return Ok(StoredBytes {
+                shared: 0,
+                own: at.packed_bytes(),
+            });
+        }
         let (own, mut bytes) = (Path::from(format!("db/{}", at.database)), StoredBytes::default());
         for (path, size) in self.reader(at).await?.tables() {
             match path.prefix_matches(&own) {

@@ -310,6 +310,15 @@ impl Writer {
         self.spend_on_failure(verified).map(|()| made)
     }
 
+    /// Makes all writes durable for the next writer, without a checkpoint.
+    pub(super) async fn flush(&mut self) -> Result<(), Error> {
+        let flush = self.slate.flush_with_options(slatedb::config::FlushOptions {
+            flush_type: slatedb::config::FlushType::MemTable,
+        });
+        let flushed = bounded_upload(&self.bases, self.base(), "a flush", flush).await;
+        self.spend_on_failure(flushed)
+    }
+
     async fn create_checkpoint(&mut self, version: Version) -> Result<Checkpoint, Error> {
         self.limit_tables().await?;
         let seen = self.see().await;

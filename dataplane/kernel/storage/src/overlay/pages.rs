@@ -388,7 +388,10 @@ impl Pages {
         checkpoint: &Checkpoint,
         no: PageNo,
     ) -> Result<Option<StoredPage>, ReadError> {
-        if ReadAhead::is_cold_start(snapshot.database, no) && self.bases.may_prefetch(snapshot.database) {
+        if !checkpoint.is_packed()
+            && ReadAhead::is_cold_start(snapshot.database, no)
+            && self.bases.may_prefetch(snapshot.database)
+        {
             let (bases, at) = (Arc::clone(&self.bases), *checkpoint);
             self.runtime.spawn(async move { bases.wake(&at).await });
         }

@@ -154,11 +154,18 @@ impl Snapshot {
 
     /// Whether a page may differ from what it was at an earlier version.
     pub fn may_differ(&self, no: PageNo, since: Version) -> bool {
-        let written = self
-            .slot(no)
+        self.known_change(no).is_none_or(|written| written > since)
+    }
+
+    /// A version that is no older than the last change of a page.
+    pub fn last_change(&self, no: PageNo) -> Version {
+        self.known_change(no).unwrap_or(self.version)
+    }
+
+    fn known_change(&self, no: PageNo) -> Option<Version> {
+        self.slot(no)
             .map(|slot| slot.version)
-            .or_else(|| self.stored_version(no));
-        written.is_none_or(|written| written > since)
+            .or_else(|| self.stored_version(no))
     }
 
     /// The cache key of the checkpoint's image of a page. `None` if the page was overwritten or truncated

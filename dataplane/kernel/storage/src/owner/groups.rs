@@ -98,6 +98,10 @@ pub struct Plan {
     /// level 6.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub on_demand: bool,
+    /// The one incarnation of a group that may serve databases before their owner chains name it. Its lineage
+    /// inherits the packs. Since level 7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub adopter: Option<(GroupName, Incarnation)>,
 }
 
 /// An incarnation that can begin.

@@ -97,8 +97,13 @@ impl Chains {
 
     /// Claims a tombstone. This succeeds without a write if the chain was already deleted.
     pub async fn bury(&self, tombstone: &Owner) -> Result<Claim, Error> {
-        match self.claim(tombstone).await {
-            Err(Error::Gap { .. }) if self.current(tombstone.database).await?.is_none() => Ok(Claim::Won),
+        self.claim_unless_purged(tombstone).await
+    }
+
+    /// The same for any later epoch.
+    pub async fn claim_unless_purged(&self, next: &Owner) -> Result<Claim, Error> {
+        match self.claim(next).await {
+            Err(Error::Gap { .. }) if self.current(next.database).await?.is_none() => Ok(Claim::Won),
             claimed => claimed,
         }
     }

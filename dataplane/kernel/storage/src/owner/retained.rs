@@ -22,6 +22,9 @@ pub struct Retained {
     pub databases: BTreeMap<DatabaseId, Epoch>,
     /// When no restorable time needs it any more, in Unix milliseconds.
     pub delete_at_ms: u64,
+    /// The numbers of an ended group's packs, which are deleted with its archive. Since level 7.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub packs: Vec<Epoch>,
 }
 
 /// Where a retained archive is.

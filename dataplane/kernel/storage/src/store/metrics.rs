@@ -40,6 +40,8 @@ pub enum Area {
     Archive,
     /// Everything else.
     Other,
+    /// The packs of small databases.
+    Packs,
 }
 
 impl Operation {
@@ -68,7 +70,7 @@ impl Operation {
 
 impl Area {
     /// All areas, in the order of their discriminants.
-    pub const ALL: [Area; 7] = [
+    pub const ALL: [Area; 8] = [
         Area::Manifest,
         Area::Wal,
         Area::Compacted,
@@ -76,6 +78,7 @@ impl Area {
         Area::Names,
         Area::Archive,
         Area::Other,
+        Area::Packs,
     ];
 
     /// The area of an object. Only whole path segments at fixed positions count, so a database's name cannot
@@ -85,6 +88,7 @@ impl Area {
         match parts.next() {
             Some("names") => Area::Names,
             Some("archive") => Area::Archive,
+            Some("packs") => Area::Packs,
             Some("db") => match (parts.nth(1), parts.next()) {
                 (Some("owner" | "moves"), _) => Area::Owner,
                 (_, Some("manifest" | "compactions" | "gc")) => Area::Manifest,
@@ -106,6 +110,7 @@ impl Area {
             Area::Names => "names",
             Area::Archive => "archive",
             Area::Other => "other",
+            Area::Packs => "packs",
         }
     }
 }

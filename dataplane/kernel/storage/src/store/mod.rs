@@ -152,6 +152,26 @@ impl Store {
         self.bounded(path, read).await
     }
 
+    /// A part of an object, or `None` if there is no such object. It is short if the object ends early.
+    pub(crate) async fn get_range(
+        &self,
+        path: &Path,
+        range: std::ops::Range<u64>,
+    ) -> Result<Option<Bytes>, Error> {
+        let read = async {
+            match self.objects.get_range(path, range.clone()).await {
+                Ok(part) => Ok(Some(part)),
+                Err(object_store::Error::NotFound { .. }) => Ok(None),
+                // Stores have no common error for a range beyond the end.
+                Err(error) => match self.objects.head(path).await {
+                    Ok(found) if found.size < range.end => Ok(Some(Bytes::new())),
+                    _ => Err(error),
+                },
+            }
+        };
+        self.bounded(path, read).await
+    }
+
     /// Paths of the objects directly or indirectly below `prefix`, ordered. One request per 1,000 objects.
     pub async fn list(&self, prefix: &Path) -> Result<Vec<Path>, Error> {
         let mut listing = Listing::new(self, prefix, self.objects.list(Some(prefix)));

@@ -4,12 +4,12 @@ use crate::mixed::ledger::{self, Ledger};
 use crate::mixed::model::{Database, Place, State};
 use crate::mixed::world::World;
 use crate::mixed::{LARGE_MARKER, protocols};
-use crate::site::{eventually, until};
+use crate::site::{eventually, until, value};
 use orion_api::admin::{
     self, ChangeDatabase, CreateDatabase, DatabaseState, JobPhase, OperationId, RemainderKind,
     RestoreInPlace, RestoreSource, StartRestore,
 };
-use orion_api::client::Client;
+use orion_api::client::{Client, SqlOptions};
 use orion_api::error::ErrorBody;
 use orion_api::{Code, DatabaseName};
 use orion_core::clock::now_ms;
@@ -96,6 +96,47 @@ pub async fn commit_large_to(world: &World, database: &Database) {
     let sum = server.value(name, "SELECT sum(i) FROM ballast").await;
     assert_eq!(sum, orion_api::Value::Integer(45_450), "{database}");
     server.value(name, "DROP TABLE ballast").await;
+}
+
+/// Lets a database grow beyond the limit of packs and shrink again, with flushes at each size.
+pub async fn resize(world: &mut World) {
+    let Some(database) = world.pick(Database::is_live) else {
+        return;
+    };
+    world.note(format_args!("resize {database}"));
+    let (server, name) = (world.server_of(&database), &database.name);
+    let rewrite = async || {
+        for _ in 0..4 {
+            server
+                .value(
+                    name,
+                    "UPDATE padding SET filler = randomblob(30000) WHERE rowid = 1",
+                )
+                .await;
+            // A record stays in the overlay, even if the next commit replaces the pages.
+            let keyed = SqlOptions {
+                idempotency_key: Some(uuid::Uuid::new_v4().to_string()),
+                ..SqlOptions::default()
+            };
+            let sql = "UPDATE padding SET filler = filler WHERE rowid = 1 RETURNING randomblob(20000)";
+            value(&server.client.with_database(name.as_str()), sql, &keyed)
+                .await
+                .expect(sql);
+        }
+    };
+    server
+        .value(name, "CREATE TABLE padding AS SELECT x'' AS filler")
+        .await;
+    rewrite().await;
+    for _ in 0..10 {
+        server
+            .value(name, "INSERT INTO padding VALUES (randomblob(30000))")
+            .await;
+    }
+    server.value(name, "DELETE FROM padding WHERE rowid > 1").await;
+    server.value(name, "VACUUM").await;
+    rewrite().await;
+    server.value(name, "DROP TABLE padding").await;
 }
 
 /// Indexes the ledger. From then on, each check of its rows compares the indexes with them.

@@ -26,6 +26,7 @@ pub static ALL: &[Operation] = &[
     operation!("create", 2, Never, databases::create),
     operation!("place", 1, Never, databases::place),
     operation!("large", 3, WithMoves, databases::commit_large),
+    operation!("resize", 3, WithMoves, databases::resize),
     operation!("drop", 1, WithMoves, databases::drop),
     operation!("undrop", 1, Never, databases::undrop),
     operation!("branch", 1, WithMoves, databases::branch),

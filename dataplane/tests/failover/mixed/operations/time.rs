@@ -192,7 +192,9 @@ pub async fn check_garbage(world: &mut World) {
     world.compare().await;
     let mut left = Vec::new();
     for _ in 0..PATIENCE {
-        left = [world.root.files("db"), world.root.files("pinned")].concat();
+        left = ["db", "pinned", "packs"]
+            .map(|folder| world.root.files(folder))
+            .concat();
         left.extend(world.root.objects_with(crate::mixed::HRANA_MARKER));
         if left.is_empty() {
             return;

@@ -23,6 +23,12 @@ impl Database {
             return Err(disk_full());
         }
         self.queue.prepare_key().await?;
+        if self.group.awaits_adoption(&self.entry) {
+            let archived = self
+                .group
+                .wait_for_archived_index(self.group.state_index(&self.entry));
+            (tokio::time::timeout(self.options.overlay_wait, archived).await).map_err(|_| Error::moving())?;
+        }
         let is_corrupt = || self.entry.is_corrupt.load(Ordering::Relaxed);
         let is_full = || self.queue.is_overlay_full();
         if !is_full() {

@@ -99,7 +99,7 @@ pub(super) fn not_applied(group: &Group) -> Error {
 /// Converts a Raft outcome to the result for the waiting clients.
 pub(in crate::database) fn outcome_to_result(group: &Group, outcome: Outcome) -> Result<(), Error> {
     match outcome {
-        Outcome::Applied(Applied::Done(_) | Applied::Nothing) => Ok(()),
+        Outcome::Applied(Applied::Done(_) | Applied::Nothing | Applied::Each(_)) => Ok(()),
         Outcome::Applied(Applied::Refused(Refused::NoDatabase)) => Err(Error::new(
             Code::DatabaseNotFound,
             "the database was dropped; nothing was applied",

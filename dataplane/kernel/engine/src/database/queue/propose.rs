@@ -15,7 +15,7 @@ use super::{Queue, State};
 use crate::database::chunked_commit::{Abandonment, ChunkedCommit};
 use crate::database::head::{Below, Head, InFlightProposal};
 use orion_api::Version;
-use orion_core::entry::{Commit, Kind, Proposal};
+use orion_core::entry::Commit;
 use orion_core::page::{Image, PageNo};
 use std::sync::Arc;
 use std::time::Instant;
@@ -174,10 +174,14 @@ impl Queue {
 
     fn propose(self: &Arc<Self>, version: Version, commit: Commit, images: Vec<(PageNo, Image)>) {
         let images = Arc::new(images);
-        let proposal = Proposal::with_images(Kind::Commit(commit), Arc::downgrade(&images));
         let (queue, proposed_at) = (Arc::clone(self), Instant::now());
-        let proposed = self.group.propose_inline(proposal, move |outcome| {
+        let load = (commit, Arc::downgrade(&images));
+        self.group.propose_commit(self.database.id, load, move |outcome| {
             drop(images);
+            let outcome = match outcome {
+                Ok(outcome) => outcome,
+                Err(why) => return queue.completed(version, Err(not_proposed(&queue.group, why))),
+            };
             let (took, result) = (proposed_at.elapsed(), outcome_to_result(&queue.group, outcome));
             queue.counters.commit_seconds.observe(took.as_secs_f64());
             if result.is_ok() {
@@ -185,8 +189,5 @@ impl Queue {
             }
             queue.completed(version, result);
         });
-        if let Err(why) = proposed {
-            self.completed(version, Err(not_proposed(&self.group, why)));
-        }
     }
 }

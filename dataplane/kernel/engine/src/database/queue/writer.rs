@@ -66,7 +66,8 @@ impl Queue {
         generation: u64,
         pace: Pace,
     ) -> Option<Begun> {
-        if self.is_overlay_full() || self.database.is_leaving() {
+        if self.is_overlay_full() || self.database.is_leaving() || self.group.awaits_adoption(&self.database)
+        {
             request.hand_back();
             return None;
         }

@@ -134,6 +134,8 @@ impl Hosted {
         }
         let handle = databases.open(Arc::clone(&self.group), database);
         let write_lock = handle.lock_writes(Duration::ZERO).await.ok()?;
+        // Packs are kept only as long as the archive.
+        drop(self.unpack(database).await);
         self.flush(database).await;
         drop(
             self.group
@@ -148,6 +150,7 @@ impl Hosted {
     /// Fails if the database now belongs to another group. Returns true if the object store shows it as
     /// dropped, or a purge has started to delete its owner chain.
     async fn check_owns(&self, database: &group::Database) -> Result<bool, LifecycleError> {
+        self.claim_adopted(database).await?;
         match self.chains.current(database.id).await? {
             _ if database.is_leaving() => Err(LifecycleError::Moving),
             Some(owner) if owner.is_dropped() => Ok(true),
@@ -173,6 +176,11 @@ impl Hosted {
         &self,
         database: &group::Database,
     ) -> Result<(), LifecycleError> {
+        // INVARIANT: a database that an adopter finds in the archive has no tombstone. Tested by
+        // `only_one_group_serves_an_adopted_database`.
+        if self.uses_packs() {
+            self.archive_state_of(database).await?;
+        }
         let tombstone = database.tombstone(&self.group.name, self.group.incarnation, Uuid::new_v4());
         if !self.check_owns(database).await?
             && let Claim::Lost(owner) = self.chains.claim(&tombstone).await?

@@ -12,6 +12,7 @@ use orion_core::entry::ENCRYPTION_FORMAT;
 use orion_core::error_chain;
 use orion_group::group::copies::GrantRecord;
 use orion_group::group::{Database, ErasureRecord, STANDBY_WAIT};
+use orion_group::materialize;
 use orion_storage::base;
 use orion_storage::keys::Coverage;
 use std::collections::HashSet;
@@ -228,7 +229,11 @@ impl Hosted {
     }
 
     fn in_log_until_ms(&self, erasure: &ErasureRecord) -> u64 {
-        erasure.at_ms.saturating_add(self.log_kept_for.as_millis() as u64)
+        let in_packs = self
+            .uses_packs()
+            .then(|| materialize::packs_kept_for(&self.group.pages.bases));
+        let kept_for = self.log_kept_for.max(in_packs.unwrap_or_default());
+        erasure.at_ms.saturating_add(kept_for.as_millis() as u64)
     }
 
     /// Removes the records of old erasures.

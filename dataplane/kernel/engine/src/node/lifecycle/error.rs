@@ -41,6 +41,11 @@ pub enum LifecycleError {
         "database \"{0}\" waits for the decision of a transaction across databases; nothing was done, try again"
     )]
     Undecided(DatabaseName),
+    /// The owner chain of a database must wait for the log archive.
+    #[error(
+        "the log archive in the object store does not have the last change of database \"{0}\" yet; try again"
+    )]
+    NotArchived(DatabaseName),
     /// A database cannot have the requested controls.
     #[error("{0}")]
     Controls(String),
@@ -139,6 +144,7 @@ impl LifecycleError {
             }
             LifecycleError::Moved(..) => Code::Moved,
             LifecycleError::Undecided(_) => Code::TransactionBusy,
+            LifecycleError::NotArchived(_) => Code::Unavailable,
             LifecycleError::Full(_) => Code::Quota,
             LifecycleError::Protected(_) | LifecycleError::Shared(..) => Code::ObjectConflict,
             LifecycleError::Holds(_)

@@ -6,6 +6,8 @@
 //! 3. It writes the pages and makes a checkpoint.
 //! 4. It claims the name and logs `Import`, which adds the database and removes the marker.
 //!
+//! A database that is small enough for a pack skips step 3, and `Import` carries its pages.
+//!
 //! SQLite checks the file's structure before any page is written, because a damaged page must never enter a
 //! base.
 //!
@@ -18,11 +20,11 @@ use crate::database::Content;
 use crate::node::{Hosted, Node};
 use bytes::Bytes;
 use orion_api::admin::{Controls, IMPORT_FORMAT};
-use orion_api::{DatabaseId, DatabaseName};
+use orion_api::{DatabaseId, DatabaseName, Version};
 use orion_core::background_io::Urgent;
 use orion_core::encryption::PrivateFile;
-use orion_core::entry::{self, Limits, Policy, TokenKeys};
-use orion_core::page::{Extent, PageNo, PageSize};
+use orion_core::entry::{self, Limits, PageChange, PageContent, Policy, TokenKeys};
+use orion_core::page::{self, Chain, Delta, Extent, Image, PageNo, PageSize};
 use orion_core::{durable, error_chain};
 use orion_group::group::{ImportMarker, imported_header};
 use orion_group::materialize;
@@ -178,12 +180,14 @@ impl Node {
     ) -> Result<(), ImportError> {
         let operation = Uuid::from_bytes(*import.id.as_bytes());
         let first = hosted.first_owner(import.id, operation);
-        hosted.chains.claim(&first).await.map_err(LifecycleError::from)?;
-        hosted.create_key(import.id).await?;
+        let claim = async { Ok(hosted.chains.claim(&first).await?) };
+        let begin = async { Ok(tokio::try_join!(claim, hosted.create_key(import.id))?) };
+        let (_, images) = tokio::try_join!(begin, hosted.small_content(&import.content))?;
         let (pages, extent) = (&hosted.group.pages, import.content.extent());
         let header = imported_header(import.id, extent);
         let mut checkpoint = Bytes::new();
-        if extent.page_count > 0 {
+        let commit = images.map(|images| hosted.first_commit(import.id, extent, images));
+        if extent.page_count > 0 && commit.is_none() {
             let (writer, stored) = match &import.content {
                 Content::File(file, _) => {
                     let mut writer = pages.bases.writer(import.id, header.epoch).await?;
@@ -212,6 +216,7 @@ impl Node {
             page_size: extent.page_size.map_or(0, PageSize::bytes),
             policy: import.policy,
             token_keys: import.token_keys.clone(),
+            commit,
         };
         let (name, groups) = (import.name.as_str(), self.hosted());
         hosted
@@ -261,10 +266,57 @@ pub(super) async fn store(
 }
 
 impl Hosted {
+    /// Whether a new database of this size gets its pages through the log, and so shares no object.
+    pub fn imports_through_log(&self, extent: Extent) -> bool {
+        self.uses_packs() && (1..=self.pack_bytes).contains(&extent.bytes())
+    }
+
+    /// Reads all pages of a content that is small enough for the log.
+    async fn small_content(&self, content: &Content) -> Result<Option<Vec<(PageNo, Image)>>, ImportError> {
+        let extent = content.extent();
+        if !self.imports_through_log(extent) {
+            return Ok(None);
+        }
+        let (content, pages) = (content.clone(), Arc::clone(&self.group.pages));
+        let read = durable::run_blocking(move || {
+            let numbers = (1..=extent.page_count).filter_map(PageNo::new);
+            numbers
+                .map(|no| Ok((no, content.page(&pages, no)?)))
+                .collect::<Result<_, materialize::Error>>()
+        });
+        Ok(Some(read.await??))
+    }
+
+    /// The commit that gives an empty database these pages.
+    fn first_commit(&self, id: DatabaseId, extent: Extent, images: Vec<(PageNo, Image)>) -> entry::Commit {
+        let key = self.group.sealing_key(id);
+        let change = |(no, image): (PageNo, Image)| {
+            let delta = Delta::between(&page::zeros(image.len()), &image, image.len() / 2);
+            let mut change = PageChange {
+                number: no.get(),
+                checksum: page::checksum(id, no, &image).0,
+                content: Some(delta.map_or(PageContent::Image(image), |delta| {
+                    PageContent::Delta(delta.into())
+                })),
+            };
+            (key.iter()).for_each(|key| key.seal_change(&mut change, Version(1)));
+            change
+        };
+        let body = entry::CommitBody {
+            database: Bytes::copy_from_slice(id.as_bytes()),
+            epoch: 1,
+            page_count: extent.page_count,
+            page_size: extent.page_size.map_or(0, PageSize::bytes),
+            pages: images.into_iter().map(change).collect(),
+            ..entry::CommitBody::default()
+        };
+        entry::Commit::link(Chain::START, &body).0
+    }
+
     /// Deletes what is left of imports, rebuilds and large commits that no longer run.
     pub async fn sweep_imports(&self) {
         for marker in self.group.catalog.import_markers() {
-            let database = self.group.catalog.get(marker.database);
+            let database = self.group.catalog.maintained(marker.database);
             // A rebuild and a large commit hold this lock.
             let is_written = database.is_some_and(|it| it.writing_base.try_lock().is_err());
             if !is_written && !self.running_imports.lock().contains(&marker.database) {

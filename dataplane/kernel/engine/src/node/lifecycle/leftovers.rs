@@ -5,9 +5,11 @@ use crate::node::Hosted;
 use orion_api::Epoch;
 use orion_core::error_chain;
 use orion_group::archive::history::thin_earlier_bases;
+use orion_group::group::Database;
 use orion_group::group::copies::{Departure, GrantRecord};
 use orion_storage::owner::Cause;
 use std::error::Error;
+use std::sync::atomic::Ordering;
 use uuid::Uuid;
 
 /// How long an expired grant stays, so that a target that was down can still learn how its move has ended.
@@ -65,7 +67,11 @@ impl Hosted {
     /// Deletes what has expired of the earlier bases of all databases that have had several.
     pub(super) async fn thin_earlier_bases(&self) {
         let mut databases = self.group.catalog.all();
-        databases.retain(|database| database.is_owned() && database.base_epoch() != Epoch(1));
+        let has_had_several = |database: &Database| match database.has_no_base() {
+            true => database.left_base_at_ms.load(Ordering::Relaxed) > 0,
+            false => database.base_epoch() != Epoch(1),
+        };
+        databases.retain(|database| database.is_owned() && has_had_several(database));
         for database in databases.into_iter().take_while(|_| self.group.serves()) {
             let _one = database.writing_base.lock().await;
             if let Err(error) = thin_earlier_bases(&self.group, &database).await {

@@ -1031,6 +1031,7 @@ async fn gives_up_what_lost_a_table(was_planned: bool) {
             operation: Uuid::new_v4(),
         };
         let plan = Plan {
+            adopter: None,
             on_demand: false,
             operation: taking.operation,
             next: Some(node.home.group.archived_below()),
@@ -1317,6 +1318,7 @@ async fn the_planned_state_is_recovered_despite_later_writes() {
     };
     let snapshot = group.catalog.find("app").expect("there").published.load_full();
     let plan = Plan {
+        adopter: None,
         on_demand: false,
         operation: taking.operation,
         next: Some(group.archived_below()),

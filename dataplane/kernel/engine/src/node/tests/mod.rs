@@ -5,6 +5,7 @@ mod archived;
 mod cost;
 mod groups;
 mod maintenance;
+mod packs;
 mod policies;
 pub(super) mod several;
 mod token_keys;

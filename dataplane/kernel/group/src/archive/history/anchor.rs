@@ -96,13 +96,8 @@ impl History {
         if let Some(best) = best {
             return Ok(best);
         }
-        if chain.parts(0).await?.first().is_some_and(|part| part.first == 0) {
-            return Ok(Anchor {
-                state: Replay::new(Arc::new(self.pages.without_cache())),
-                next: 0,
-                complete_until_ms: 0,
-                overlay: None,
-            });
+        if let Some(first) = self.first_anchor(&chain).await? {
+            return Ok(first);
         }
         let overlaid = match stored.first().filter(|_| start.takes_overlay) {
             Some(oldest) => self.load_anchor(&chain, oldest, dir).await?,
@@ -115,6 +110,17 @@ impl History {
                 "the log archive of group \"{group}\" does not have the commits after version {version}"
             ))
         })
+    }
+
+    /// The start of the log, if the archive still has it.
+    pub(super) async fn first_anchor(&self, chain: &Chain) -> Result<Option<Anchor>, archive::Error> {
+        let is_whole = chain.parts(0).await?.first().is_some_and(|part| part.first == 0);
+        Ok(is_whole.then(|| Anchor {
+            state: Replay::new(Arc::new(self.pages.without_cache())),
+            next: 0,
+            complete_until_ms: 0,
+            overlay: None,
+        }))
     }
 
     /// The oldest snapshot can replace commits that were deleted, if its overlay has all of them.

@@ -1,8 +1,8 @@
-//! Deletes what has expired of the bases that a recovery, a rebuild or a large commit has replaced. No
-//! materialization visits those.
+//! Deletes what has expired of the bases that a recovery, a rebuild, a large commit or a pack has replaced.
+//! No materialization visits those.
 //!
-//! 1. A checkpoint goes once it is no restore point. The first one of a large commit is a restore point until
-//!    the horizon passes it, because the archive lacks its pages.
+//! 1. A checkpoint goes once it is no restore point. The first one of a new base is a restore point until the
+//!    horizon passes it, because no earlier checkpoint may lead to it.
 //! 2. A base goes once it has no checkpoint left. A clone keeps one in each base whose tables it uses.
 //!
 //! INVARIANT: a base that is being written is not deleted. Its marker was logged before its first object, so
@@ -11,7 +11,9 @@
 use super::History;
 use crate::archive::Error;
 use crate::group::{Database, Group};
+use bytes::Bytes;
 use orion_api::Epoch;
+use orion_core::entry::{BasesDeleted, Kind};
 use orion_storage::base::{self, Bases, Checkpoint};
 use std::sync::atomic::Ordering;
 
@@ -43,7 +45,8 @@ pub async fn thin_earlier_bases(group: &Group, database: &Database) -> Result<bo
     let Some(now_ms) = bases.clock().agreed_ms() else {
         return Ok(true);
     };
-    let mut needed = history.thin(&current, now_ms).await?;
+    let left_at_ms = database.left_base_at_ms.load(Ordering::Relaxed);
+    let mut needed = history.thin((&current, left_at_ms), now_ms).await?;
     let has_points = !needed.is_empty();
     needed.extend(marked.into_iter().chain([current.epoch]));
     let mut unused = history.bases.clone();
@@ -59,6 +62,12 @@ pub async fn thin_earlier_bases(group: &Group, database: &Database) -> Result<bo
             }
         }
         if left.len() == unused.len() {
+            if current.is_packed() && left.is_empty() && !has_points && marked.is_none() {
+                let database = Bytes::copy_from_slice(database.id.as_bytes());
+                group
+                    .write(Kind::BasesDeleted(BasesDeleted { database, left_at_ms }))
+                    .await?;
+            }
             return Ok(has_points);
         }
         unused = left;
@@ -66,14 +75,21 @@ pub async fn thin_earlier_bases(group: &Group, database: &Database) -> Result<bo
 }
 
 impl History {
-    /// Step 1. Returns the earlier bases that still have a restore point or a reader.
-    async fn thin(&self, current: &Checkpoint, now_ms: u64) -> Result<Vec<Epoch>, base::Error> {
+    /// Step 1. Returns the earlier bases that still have a restore point or a reader. If `current` is packed,
+    /// it has replaced the last base at `left_at_ms`.
+    async fn thin(
+        &self,
+        (current, left_at_ms): (&Checkpoint, u64),
+        now_ms: u64,
+    ) -> Result<Vec<Epoch>, base::Error> {
         let bases = &self.pages.bases;
         let dated = self
             .points
             .iter()
             .filter_map(|it| Some((it.checkpoint?, it.made_ms)));
-        let (checkpoints, made_ms): (Vec<Checkpoint>, Vec<u64>) = dated.unzip();
+        let (checkpoints, made_ms): (Vec<Checkpoint>, Vec<u64>) = dated
+            .chain(current.is_packed().then_some((*current, left_at_ms)))
+            .unzip();
         let replaced = checkpoints.iter().position(|at| at.epoch == current.epoch);
         let points = bases.retention().map(|it| it.restore_points(&made_ms, now_ms));
         let horizon_ms = bases.retention().map_or(u64::MAX, |it| it.horizon_ms(now_ms));
@@ -85,7 +101,7 @@ impl History {
         {
             let is_first = checkpoints[..index].iter().all(|other| other.epoch != at.epoch);
             let is_point = points.as_ref().is_some_and(|points| points[index])
-                || (is_first && Bases::is_of_commit(at.epoch) && made_ms[index] > horizon_ms);
+                || (is_first && Bases::created_in(at.epoch) != Some(at.epoch) && made_ms[index] > horizon_ms);
             // A reader or a repeated recovery may still use a checkpoint that was replaced a short time ago.
             let is_outdated = replaced.is_some_and(|replaced| index < replaced)
                 && made_ms[index + 1].saturating_add(bases.outdated_for().as_millis() as u64) <= now_ms;

@@ -21,11 +21,12 @@ const KEPT_FOR: Duration = Duration::from_secs(24 * 3600);
 enum ArchiveStart {
     /// The archive has every entry.
     Whole,
-    /// The archive starts with a snapshot, in which each database has this epoch and standing.
+    /// The archive starts with a snapshot, in which each database has this epoch and standing, and
+    /// perhaps no base.
     Snapshot {
         folder: Path,
         taken_at_ms: u64,
-        databases: HashMap<DatabaseId, (Epoch, Standing)>,
+        databases: HashMap<DatabaseId, (Epoch, Standing, bool)>,
     },
     /// There is no archive.
     Missing,
@@ -78,7 +79,12 @@ async fn find_start(
     for stored in snapshots {
         if let Some(anchor) = history.load_anchor(chain, &stored, dir).await? {
             let all = anchor.state.databases().into_iter();
-            let databases = all.map(|it| (it.id, (it.epoch, Standing::of(Some(&it), it.epoch))));
+            let databases = all.map(|it| {
+                (
+                    it.id,
+                    (it.epoch, Standing::of(Some(&it), it.epoch), it.has_no_base()),
+                )
+            });
             return Ok(Arc::new(ArchiveStart::Snapshot {
                 folder: stored.folder,
                 taken_at_ms: stored.taken_at_ms,
@@ -99,12 +105,17 @@ impl History {
         dir: &std::path::Path,
     ) -> Result<Option<u64>, Error> {
         let mut earliest = None;
+        let mut is_adopted_later = false;
         for (segment, owner) in self.owners.iter().enumerate().rev() {
             if self.end_of(segment) == Some(owner.start_version) {
                 // No commit was made in this epoch, so no replay reads its archive.
                 continue;
             }
             let start = starts.of((self, segment), max_age, dir).await?;
+            // An adoption is in the adopter's archive, and precedes the end of the source's.
+            if is_adopted_later && matches!(*start, ArchiveStart::Missing) {
+                return Ok(Some(0));
+            }
             let (standing, captured_ms) = match &*start {
                 ArchiveStart::Whole => (Standing::Before, 0),
                 ArchiveStart::Missing => (Standing::After, 0),
@@ -114,8 +125,16 @@ impl History {
                     ..
                 } => {
                     let standing = match databases.get(&self.database) {
-                        Some((epoch, standing)) if *epoch == owner.epoch => *standing,
-                        Some((epoch, _)) if *epoch > owner.epoch => Standing::After,
+                        Some((epoch, standing, has_no_base)) if *epoch == owner.epoch => {
+                            if *has_no_base && *standing != Standing::After {
+                                earliest = earliest
+                                    .into_iter()
+                                    .chain([taken_at_ms + self.capture_ms()])
+                                    .min();
+                            }
+                            *standing
+                        }
+                        Some((epoch, ..)) if *epoch > owner.epoch => Standing::After,
                         Some(_) | None => Standing::Before,
                     };
                     (standing, taken_at_ms + self.capture_ms())
@@ -127,9 +146,17 @@ impl History {
                 Standing::Within { stored, .. } => (stored <= version).then(|| made_ms.max(captured_ms)),
                 Standing::After => None,
             };
-            let own = self.points.iter().filter(|point| point.segment == segment);
+            let own = self
+                .points
+                .iter()
+                .filter(|point| point.segment == segment && point.made_ms < u64::MAX);
             let usable = own.filter_map(|point| usable_from(point.version(), point.made_ms));
             earliest = usable.chain(earliest).min();
+            let arrives_in_log = owner.checkpoint.is_none_or(|at| at.is_packed());
+            is_adopted_later = standing == Standing::Before && arrives_in_log;
+            if is_adopted_later && segment == 0 {
+                return Ok(Some(0));
+            }
             // An earlier segment helps only if a replay can go on through this one.
             if usable_from(owner.start_version, 0) != Some(0) {
                 break;

@@ -10,6 +10,8 @@
 //!    the machine accepts. At the end of a segment it continues with step 2 in the next.
 //!    At a large commit, whose pages the archive lacks, it starts again from that commit's checkpoint.
 //!
+//! A database without a base takes a shorter way: see [`packed`].
+//!
 //! INVARIANT: the result is never older than the goal. A replay succeeds only when it meets a later commit,
 //! the drop, a version that the caller has seen, or an archive object that is complete up to the goal. Tested
 //! by `a_gap_in_the_archive_fails_a_restore`.
@@ -21,6 +23,7 @@ mod anchor;
 mod earlier_bases;
 mod earliest;
 mod file;
+mod packed;
 mod replay;
 mod state;
 
@@ -33,10 +36,11 @@ pub use state::{Overlaid, State};
 use super::chain::Chain;
 use super::object::ArchiveId;
 use super::retained;
+use crate::group::Group;
 use object_store::path::Path;
 use orion_api::{DatabaseId, Epoch, Version};
 use orion_storage::base::{self, Bases, Checkpoint};
-use orion_storage::overlay::{Pages, WalkError};
+use orion_storage::overlay::{Pages, Snapshot, WalkError};
 use orion_storage::owner::{Cause, Chains, Owner};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -73,6 +77,11 @@ pub enum Error {
 }
 
 impl Error {
+    /// Whether a reconstruction from another starting point may still succeed.
+    fn is_of_history(&self) -> bool {
+        matches!(self, Error::Missing(_)) || self.is_of_checkpoint()
+    }
+
     /// Whether the starting checkpoint is damaged or was deleted, so that an earlier one may work.
     pub fn is_of_checkpoint(&self) -> bool {
         match self {
@@ -129,10 +138,24 @@ impl History {
     /// Reads the owner chain and lists the checkpoints. Returns `None` if the database is not in this root,
     /// or was purged. A base whose manifest is damaged contributes no checkpoints.
     pub async fn load(pages: &Arc<Pages>, database: DatabaseId) -> Result<Option<History>, super::Error> {
+        History::load_with(pages, database, None).await
+    }
+
+    /// Like [`History::load`], with the owner record that an adopted database may still lack.
+    pub async fn load_with(
+        pages: &Arc<Pages>,
+        database: DatabaseId,
+        unwritten: Option<Owner>,
+    ) -> Result<Option<History>, super::Error> {
         let bases = &pages.bases;
         let chains = Chains::new(bases.store().clone());
         let mut owners = chains.owners_in_root(database).await?;
         let tombstone = owners.pop_if(|last| last.is_dropped());
+        let last_epoch = owners
+            .last()
+            .filter(|_| tombstone.is_none())
+            .map(|last| last.epoch);
+        owners.extend(unwritten.filter(|next| Some(next.epoch) == last_epoch.map(Epoch::next)));
         let Some(first) = owners.first() else {
             return Ok(None);
         };
@@ -176,6 +199,18 @@ impl History {
                 })
             }));
         }
+        // Its pack stays until the purge, even if the archive does not. Its time is not known.
+        let last_image = tombstone.as_ref().and_then(|tombstone| tombstone.checkpoint);
+        points.extend(last_image.filter(Checkpoint::is_packed).map(|at| {
+            Point {
+                checkpoint: Some(at),
+                made_ms: u64::MAX,
+                segment: owners
+                    .iter()
+                    .rposition(|owner| owner.start_version <= at.version)
+                    .unwrap_or(0),
+            }
+        }));
         points.sort_by_key(|point| (point.version(), point.made_ms));
         // The group that serves the database has not ended.
         let past = &owners[..owners.len() - usize::from(tombstone.is_none())];
@@ -193,6 +228,29 @@ impl History {
             points,
             bases: own_bases,
         }))
+    }
+
+    /// A history that begins with the present version of a database in `group`. It costs no request.
+    pub fn of_present(group: &Group, present: &Snapshot) -> History {
+        History {
+            pages: Arc::clone(&group.pages),
+            database: present.database,
+            owners: vec![Owner {
+                database: present.database,
+                epoch: present.epoch,
+                group: group.name.clone(),
+                incarnation: group.incarnation,
+                start_version: present.version,
+                checkpoint: None,
+                chain: present.chain,
+                cause: Cause::Created,
+                operation: uuid::Uuid::nil(),
+            }],
+            copies: vec![None],
+            tombstone: None,
+            points: Vec::new(),
+            bases: Vec::new(),
+        }
     }
 
     /// The last owner of the database.

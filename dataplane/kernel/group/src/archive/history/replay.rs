@@ -12,7 +12,7 @@ use openraft::EntryPayload;
 use openraft::entry::RaftEntry;
 use orion_api::{Epoch, Version};
 use orion_core::encryption::PrivateFile;
-use orion_core::entry::{Kind, Record};
+use orion_core::entry::{Kind, Proposal, Record};
 use orion_core::{durable, error_chain};
 use orion_raft::raft::{Applied, Entry};
 use orion_storage::base::Checkpoint;
@@ -36,6 +36,9 @@ const LAG_POLL: Duration = Duration::from_millis(200);
 /// has hundreds of recent checkpoints, which share nearly all tables.
 const NEAR_ATTEMPTS: usize = 8;
 const NEAR_MS: u64 = 120_000;
+
+/// Up to this size, a database may have been packed after its last restore point.
+const SMALL_BYTES: u64 = 1 << 20;
 
 /// Records that are read from a checkpoint at once.
 const RECORDS_AT_ONCE: usize = 256;
@@ -69,7 +72,7 @@ pub struct Reconstruction<'a> {
 
 /// How the replay of one segment has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Reached {
+pub(super) enum Reached {
     Goal,
     NextSegment,
     /// A large commit, whose pages are in this checkpoint.
@@ -77,9 +80,13 @@ enum Reached {
 }
 
 /// The replay of one segment.
-struct Run<S> {
-    anchor: Anchor,
-    state: S,
+pub(super) struct Run<S> {
+    pub(super) anchor: Anchor,
+    pub(super) state: S,
+    /// Whether the replay ends as soon as the state has begun.
+    pub(super) until_present: bool,
+    /// Whether the catalog is known to have had the database before the time of the goal.
+    pub(super) was_in_time: bool,
     goal: Goal,
     epoch: Epoch,
     /// The version at which the next segment starts.
@@ -91,8 +98,33 @@ struct Run<S> {
 }
 
 impl Reconstruction<'_> {
-    /// Reconstructs the goal from the newest checkpoint before it that is intact.
+    /// Reconstructs the goal.
     pub async fn run<S: State>(&self) -> Result<S, Error> {
+        if self.history.pages.bases.retention().is_none() || self.goal.version == Some(Version(0)) {
+            return self.run_from_points().await;
+        }
+        // A large database is unlikely to have been packed since, so that replay would be in vain.
+        let mut of_points = None;
+        if self.history.size_near(self.goal).await > SMALL_BYTES {
+            match self.run_from_points().await {
+                Err(error) if error.is_of_history() => of_points = Some(error),
+                state => return state,
+            }
+        }
+        let of_catalog = match Box::pin(self.run_from_catalog()).await {
+            Ok(Some(state)) => return Ok(state),
+            Err(error) if !error.is_of_history() => return Err(error),
+            other => other.err().filter(Error::is_of_checkpoint),
+        };
+        let state = match of_points {
+            Some(error) => Err(error),
+            None => self.run_from_points().await,
+        };
+        state.map_err(|error| of_catalog.filter(|_| error.is_of_history()).unwrap_or(error))
+    }
+
+    /// Reconstructs the goal from the newest checkpoint before it that is intact.
+    async fn run_from_points<S: State>(&self) -> Result<S, Error> {
         let (mut first_error, mut tried_ms) = (None, u64::MAX);
         for (attempt, point) in self.history.points(self.goal).into_iter().enumerate() {
             if attempt >= NEAR_ATTEMPTS && tried_ms.abs_diff(point.made_ms) < NEAR_MS {
@@ -108,7 +140,7 @@ impl Reconstruction<'_> {
                 (result, _) => return result,
             }
         }
-        let none = || Error::Missing("the database has no checkpoint that is old enough".to_owned());
+        let none = || Error::Missing("that state is older than the retention period".to_owned());
         Err(first_error.unwrap_or_else(none))
     }
 
@@ -125,7 +157,14 @@ impl Reconstruction<'_> {
     }
 
     async fn run_from<S: State>(&self, point: Point) -> Result<S, Error> {
-        let mut reached = self.run_to_large_commit(point).await?;
+        let reached = self.run_to_large_commit(point).await?;
+        self.pass_large_commits(reached).await
+    }
+
+    pub(super) async fn pass_large_commits<S: State>(
+        &self,
+        mut reached: ControlFlow<S, Point>,
+    ) -> Result<S, Error> {
         loop {
             let point = match reached {
                 ControlFlow::Break(state) => return Ok(state),
@@ -148,7 +187,7 @@ impl Reconstruction<'_> {
     async fn run_to_large_commit<S: State>(&self, point: Point) -> Result<ControlFlow<S, Point>, Error> {
         let history = self.history;
         let _held = point.checkpoint.map(|at| history.pages.walked.hold(at));
-        let mut start = Start {
+        let start = Start {
             segment: point.segment,
             version: point.version(),
             at_ms: point.made_ms,
@@ -170,21 +209,41 @@ impl Reconstruction<'_> {
         };
         let overlay = anchor.as_ref().and_then(|anchor| anchor.overlay.as_deref());
         let snapshot = self.snapshot_at(point, overlay).await?;
-        let mut state = S::start(self, Arc::new(snapshot)).await?;
-        let Some(mut anchor) = anchor else {
-            return Ok(ControlFlow::Break(state));
-        };
+        let state = S::start(self, Arc::new(snapshot)).await?;
+        match anchor {
+            Some(anchor) => self.replay_segments(start, anchor, state).await,
+            None => Ok(ControlFlow::Break(state)),
+        }
+    }
+
+    pub(super) fn run_of<S>(&self, segment: usize, anchor: Anchor, state: S) -> Run<S> {
+        let (history, end) = (self.history, self.history.end_of(segment));
+        let tombstone = (history.tombstone.as_ref()).filter(|_| end.or(self.goal.version).is_none());
+        Run {
+            anchor,
+            state,
+            until_present: false,
+            was_in_time: false,
+            goal: self.goal,
+            epoch: history.owners[segment].epoch,
+            end,
+            dropped_at: tombstone.map(|it| it.start_version),
+            at_ms: 0,
+        }
+    }
+
+    /// Advances `state` to the goal, or to the point of the next large commit.
+    pub(super) async fn replay_segments<S: State>(
+        &self,
+        mut start: Start,
+        mut anchor: Anchor,
+        mut state: S,
+    ) -> Result<ControlFlow<S, Point>, Error> {
+        let history = self.history;
         loop {
-            let end = history.end_of(start.segment);
-            let tombstone = (history.tombstone.as_ref()).filter(|_| end.or(self.goal.version).is_none());
             let run = Run {
-                anchor,
-                state,
-                goal: self.goal,
-                epoch: history.owners[start.segment].epoch,
-                end,
-                dropped_at: tombstone.map(|it| it.start_version),
                 at_ms: start.at_ms,
+                ..self.run_of(start.segment, anchor, state)
             };
             let (run, reached) = self.replay(&history.chain(start.segment), run).await?;
             match reached {
@@ -258,7 +317,11 @@ impl Reconstruction<'_> {
     }
 
     /// Replays the archive of one segment, and waits for it if it lags.
-    async fn replay<S: State>(&self, chain: &Chain, mut run: Run<S>) -> Result<(Run<S>, Reached), Error> {
+    pub(super) async fn replay<S: State>(
+        &self,
+        chain: &Chain,
+        mut run: Run<S>,
+    ) -> Result<(Run<S>, Reached), Error> {
         let (mut bytes, mut grew_at, mut obstacle) = (0, Instant::now(), None);
         loop {
             if let Some(reached) = run.reached()? {
@@ -347,12 +410,47 @@ impl<S: State> Run<S> {
         }
         if object.complete_until_ms > 0 {
             self.anchor.complete_until_ms = object.complete_until_ms;
+            self.was_in_time |= self.state.has_begun() && Some(object.complete_until_ms) <= self.goal.time_ms;
         }
         self.reached()
     }
 
-    /// `archived_ms` stands in for the time of a commit from before format level 5.
+    /// Applies the commands of an entry one by one, and skips the pages of other databases. A replay that ends
+    /// within a batch may apply it again, because the state machine refuses what it has applied.
     fn apply(&mut self, entry: &Entry, archived_ms: u64) -> Result<Option<Reached>, Error> {
+        let EntryPayload::Normal(proposal) = &entry.payload else {
+            let reached = self.apply_command(entry, archived_ms);
+            self.anchor.next = entry.index() + 1;
+            return reached;
+        };
+        let id = self.state.database();
+        let is_foreign = |kind: &Kind| match kind {
+            Kind::Commit(commit) => commit.body().is_ok_and(|body| body.database() != Some(id)),
+            Kind::Pages(pages) => pages.database[..] != id.as_bytes()[..],
+            Kind::Adopt(adopt) => adopt.database[..] != id.as_bytes()[..],
+            _ => false,
+        };
+        for kind in proposal.command.each().iter().flat_map(|command| &command.kind) {
+            if !is_foreign(kind) {
+                let alone = Entry::new(entry.log_id(), EntryPayload::Normal(Proposal::new(kind.clone())));
+                if let Some(reached) = self.apply_command(&alone, archived_ms)? {
+                    return Ok(Some(reached));
+                }
+            }
+        }
+        self.anchor.next = entry.index() + 1;
+        Ok(None)
+    }
+
+    /// Offers the catalog's version to the state. Returns whether it has taken it.
+    pub(super) fn follow_catalog(&mut self) -> bool {
+        let entry = self.anchor.state.catalog().get(self.state.database());
+        let entry = entry.filter(|entry| entry.epoch == self.epoch && entry.holds_name());
+        entry.is_some_and(|entry| self.state.follow(entry.published.load_full()))
+    }
+
+    /// `archived_ms` stands in for the time of a commit from before format level 5.
+    fn apply_command(&mut self, entry: &Entry, archived_ms: u64) -> Result<Option<Reached>, Error> {
         let kind = match &entry.payload {
             EntryPayload::Normal(proposal) => proposal.command.kind.as_ref(),
             EntryPayload::Blank | EntryPayload::Membership(_) => None,
@@ -382,7 +480,10 @@ impl<S: State> Run<S> {
             self.check_has_all()?;
         }
         let applied = self.anchor.state.apply(entry).map_err(archive::Error::from)?;
-        self.anchor.next = entry.index() + 1;
+        if self.follow_catalog() {
+            self.check_created()?;
+            return Ok(self.reached_by_version());
+        }
         let entry = self.anchor.state.catalog().get(id);
         let (Applied::Done(_), Some(entry)) = (applied, entry) else {
             return Ok(None);
@@ -407,6 +508,7 @@ impl<S: State> Run<S> {
 
     fn reached_by_version(&self) -> Option<Reached> {
         match Some(self.state.version()) {
+            _ if self.until_present && self.state.has_begun() => Some(Reached::Goal),
             version if version == self.goal.version => Some(Reached::Goal),
             version if version == self.end => Some(Reached::NextSegment),
             _ => None,
@@ -418,7 +520,8 @@ impl<S: State> Run<S> {
         // Only an archive that has the database can vouch for it. Another group may have had the same name.
         let is_present = matches!(self.check_has_all()?, Standing::Within { .. });
         let is_complete = (self.goal.time_ms).is_some_and(|time_ms| self.anchor.complete_until_ms > time_ms);
-        Ok((self.reached_by_version()).or((is_present && is_complete).then_some(Reached::Goal)))
+        let is_known = is_present || !self.state.has_begun();
+        Ok((self.reached_by_version()).or((is_known && is_complete).then_some(Reached::Goal)))
     }
 
     /// Fails if the goal precedes the database. The replay would otherwise yield an empty database.

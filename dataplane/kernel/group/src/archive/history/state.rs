@@ -33,6 +33,16 @@ pub trait State: Sized + Send + 'static {
 
     /// Applies the commit that creates the next version.
     fn advance(&mut self, commit: Accepted) -> Result<(), Error>;
+
+    /// Offers the replayed catalog's version. Returns whether this state takes it, and so needs no commits.
+    fn follow(&mut self, _: Arc<Snapshot>) -> bool {
+        false
+    }
+
+    /// False while such a state waits for its first version.
+    fn has_begun(&self) -> bool {
+        true
+    }
 }
 
 impl State for DatabaseFile {

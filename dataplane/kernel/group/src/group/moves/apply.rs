@@ -142,6 +142,9 @@ impl Catalog {
     fn release(&self, record: MoveRecord) -> Result<MoveRecord, Refused> {
         let database = self.departing(&record)?;
         crate::group::rules::release(&Position::of(&database.published.load()))?;
+        if orion_storage::base::Bases::is_pack(database.base_epoch()) {
+            return Err(Refused::Version);
+        }
         *database.state.write() = State::Released;
         database.changed.notify_waiters();
         Ok(record)

@@ -27,6 +27,18 @@ impl Catalog {
         })
     }
 
+    /// The command that adds the manifest object of this name to another group.
+    pub(crate) fn travelling_object(&self, name: Option<String>) -> Option<entry::SetObject> {
+        let (kind, name) = (DATABASE_OBJECTS.to_owned(), name?);
+        let object = self.objects.get(&ObjectKey { kind, name })?;
+        Some(entry::SetObject {
+            kind: object.key.kind.clone(),
+            name: object.key.name.clone(),
+            before: 0,
+            object: object.json.clone(),
+        })
+    }
+
     /// Like [`Catalog::offer`], for any version of a database, and without its embedded replicas.
     pub fn offer_at(
         &self,
@@ -36,10 +48,6 @@ impl Catalog {
         target_token_keys: Option<TokenKeys>,
     ) -> Option<Offer> {
         let secret = database.secret.as_ref().unwrap_or(self.secret()).stored()?;
-        let object = object.and_then(|name| {
-            let kind = DATABASE_OBJECTS.to_owned();
-            self.objects.get(&ObjectKey { kind, name })
-        });
         let origins = database.origins.iter();
         Some(Offer {
             create: Some(database.create_entry(**database.limits.load())),
@@ -56,12 +64,7 @@ impl Catalog {
             secret,
             origins: origins.map(|at| (at.epoch.0, at.start_version.0)).collect(),
             expiries: snapshot.expiries.iter().collect(),
-            object: object.map(|object| entry::SetObject {
-                kind: object.key.kind.clone(),
-                name: object.key.name.clone(),
-                before: 0,
-                object: object.json.clone(),
-            }),
+            object: self.travelling_object(object),
             replicas: Vec::new(),
             kept_by: None,
         })

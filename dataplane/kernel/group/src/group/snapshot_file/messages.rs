@@ -107,6 +107,11 @@ pub(super) struct DatabaseMessage {
     /// The index and the durability of its newest commit, if that was above `quorum`. Since level 7.
     #[prost(uint64, tag = "26")]
     pub(in crate::group) last_commit: u64,
+    /// Since level 7, as is the field below.
+    #[prost(message, optional, tag = "27")]
+    pub(in crate::group) unclaimed: Option<entry::Unclaimed>,
+    #[prost(uint64, tag = "28")]
+    pub(in crate::group) left_base_at_ms: u64,
 }
 
 /// Where a database went, and when.

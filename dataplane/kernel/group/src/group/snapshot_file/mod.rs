@@ -17,7 +17,7 @@ mod moves;
 mod read;
 mod write;
 
-pub(super) use read::ReadSnapshot;
+pub(super) use read::{ReadSnapshot, decode_database};
 
 use super::database::{Database, State};
 use super::moves::{Destination, MoveRecord};
@@ -89,6 +89,8 @@ pub(super) struct CapturedDatabase {
     usage: Option<Arc<entry::Usage>>,
     replicas: super::Replicas,
     last_commit: u64,
+    unclaimed: Option<Arc<entry::Unclaimed>>,
+    left_base_at_ms: u64,
     snapshot: Arc<Snapshot>,
     parts: Vec<entry::Pages>,
 }

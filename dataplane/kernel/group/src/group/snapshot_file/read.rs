@@ -215,11 +215,18 @@ impl Frames<'_> {
     }
 }
 
+/// Returns `None` if the bytes are no valid database record.
+pub(in crate::group) fn decode_database(encoded: Bytes) -> Option<Database> {
+    restore(DatabaseMessage::decode(encoded).ok()?)
+}
+
 fn restore(message: DatabaseMessage) -> Option<Database> {
     let create = message.create?;
     let id = DatabaseId::from_bytes(create.database.as_ref().try_into().ok()?);
     let database = Database {
         last_commit: message.last_commit.into(),
+        unclaimed: message.unclaimed.map(Arc::new).into(),
+        left_base_at_ms: message.left_base_at_ms.into(),
         ..Database::new(&create, id, create.name.parse().ok()?)
     };
     database.set_token_keys(message.token_keys);

@@ -46,6 +46,10 @@ impl Captured {
                 true => database.last_commit.load(std::sync::atomic::Ordering::Relaxed),
                 false => 0,
             },
+            unclaimed: database.unclaimed.load_full(),
+            left_base_at_ms: database
+                .left_base_at_ms
+                .load(std::sync::atomic::Ordering::Relaxed),
             snapshot: database.published.load_full(),
             parts: database.parts.lock().arrived().to_vec(),
             database: Arc::clone(database),
@@ -195,6 +199,15 @@ fn write_database(
 }
 
 impl CapturedDatabase {
+    /// Encodes a served database with its overlay, for [`decode_database`](super::decode_database).
+    pub(in crate::group) fn encode(&self) -> Bytes {
+        let message = DatabaseMessage {
+            slots: self.snapshot.slots().map(slot_message).collect(),
+            ..self.message()
+        };
+        message.encode_to_vec().into()
+    }
+
     /// The database's message, without its slots, its chunks and its last state.
     fn message(&self) -> DatabaseMessage {
         let (database, snapshot) = (&self.database, &self.snapshot);
@@ -278,6 +291,8 @@ impl CapturedDatabase {
             moved,
             replicas: self.replicas.to_vec(),
             last_commit: self.last_commit,
+            unclaimed: self.unclaimed.as_deref().cloned(),
+            left_base_at_ms: self.left_base_at_ms,
             last: None,
         }
     }

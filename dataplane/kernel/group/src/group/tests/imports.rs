@@ -24,6 +24,7 @@ fn mark(member: &mut Member, is_abandoned: bool) -> ImportMarker {
 
 fn import(member: &mut Member, marker: u64) -> Applied {
     member.apply(Kind::Import(Box::new(Import {
+        commit: None,
         create: create(member.id, "app", 1),
         marker,
         checkpoint: vec![7; 16].into(),

@@ -4,6 +4,7 @@
 mod imports;
 mod moves;
 mod overlay;
+mod packs;
 mod running;
 
 use super::catalog::Catalog;

@@ -6,6 +6,7 @@ mod damage;
 mod encryption;
 mod evidence;
 mod model;
+mod packs;
 mod sharing;
 
 use super::{Bases, Checkpoint, Header, Options, Tables, Writer};

@@ -7,10 +7,13 @@
 //! 4. Wait until any lease of the source has expired.
 //! 5. Inherit the source's own unfinished takeovers, and its dropped databases. Store each other database in
 //!    its next epoch, write its offer, and record a move that only has to claim the epoch and attach it
-//!    (`target.rs`). The database is served from then on.
+//!    (`target.rs`). The database is served from then on. The small databases of a large group take a shorter
+//!    way ([`adoption`]).
 //! 6. Prepare the source's next, empty incarnation.
 //!
 //! [`orion_group::archive::Takeover`] has the steps that it shares with a recovery.
+
+mod adoption;
 
 use super::driver::wait_for_record;
 use super::promotion::DEAD_AFTER;
@@ -61,6 +64,8 @@ enum Stop {
     Store(#[from] owner::Error),
     #[error(transparent)]
     Group(#[from] group::Error),
+    #[error(transparent)]
+    Lifecycle(#[from] orion_engine::node::LifecycleError),
 }
 
 /// The record of a manual, unforced takeover that starts now.
@@ -248,7 +253,8 @@ impl Job {
         let tail = tail.ok_or_else(|| Stop::Unreadable("it is being reloaded".to_owned()))?;
         let taking = self.end_source(tail, &archive, taking).await?;
         fail::fail_point!("takeover::after_take");
-        let takeover = Takeover::begin(&follower.recovery, tail, taking).await?;
+        let adopter = self.target.uses_packs().then_some(&*self.target.group);
+        let takeover = Takeover::begin(&follower.recovery, tail, taking, adopter).await?;
         fail::fail_point!("takeover::after_plan");
         // INVARIANT: no database is served here while the source may still hold its lease. For automatic
         // failover this time has passed already.
@@ -261,11 +267,17 @@ impl Job {
         self.inherit(&takeover, &takeover.replayed.state.databases())
             .await?;
         // An attempt that failed in the last step has marked the databases as moved, so they are not counted.
-        self.record.takeover.databases = self
-            .take_all(&takeover)
-            .await?
-            .max(self.record.takeover.databases);
+        let (requested, others) = self.split_requested(takeover.databases());
+        let adopt_and_take = async {
+            let (adopted, left) = self.adopt_all(&takeover, others).await?;
+            Ok::<_, Stop>((adopted, self.take_all(&takeover, left).await?))
+        };
+        let (first, rest) = tokio::join!(self.take_all(&takeover, requested), adopt_and_take);
+        let (first, (adopted, taken)) = (first?, rest?);
+        let taken = first + adopted.len() as u64 + taken;
+        self.record.takeover.databases = taken.max(self.record.takeover.databases);
         self.save().await?;
+        self.claim_all(&takeover, &adopted).await?;
         fail::fail_point!("takeover::before_seed");
         let remainder = takeover.remainder().await?;
         self.inherited = self.inherit(&takeover, &remainder).await?;
@@ -363,11 +375,18 @@ impl Job {
         }
     }
 
+    /// Separates the database that a promotion has asked for, whose move the client watches.
+    fn split_requested(&self, all: Vec<Arc<Database>>) -> (Vec<Arc<Database>>, Vec<Arc<Database>>) {
+        let requested = self.record.requested.as_ref().map(|(_, database, _)| *database);
+        all.into_iter()
+            .partition(|database| Some(database.id) == requested)
+    }
+
     /// Step 5. Returns how many databases this group has taken. One that fails does not delay the others,
     /// and one that a request waits for goes first.
-    async fn take_all(&self, takeover: &Takeover<'_>) -> Result<u64, Stop> {
+    async fn take_all(&self, takeover: &Takeover<'_>, databases: Vec<Arc<Database>>) -> Result<u64, Stop> {
         let objects = manifest_objects(takeover.replayed.state.catalog());
-        let mut waiting = BTreeMap::from_iter(takeover.databases().into_iter().map(|it| (it.id, it)));
+        let mut waiting = BTreeMap::from_iter(databases.into_iter().map(|it| (it.id, it)));
         let wanted = &self.placement.node.databases.standbys.wanted;
         let (mut changes, mut running, mut results) =
             (wanted.subscribe(), FuturesUnordered::new(), Vec::new());

@@ -1,0 +1,211 @@
+//! Reconstructs a state that no base holds. A packed database has no restore points of its own. Instead the
+//! group's replayed catalog has each of its versions, as an overlay on an image or on nothing.
+//!
+//! 1. Replay the catalog up to the goal, and read the image that it names then.
+//! 2. If that image is damaged, take the catalog's version from an earlier snapshot, and replay the commits.
+
+use super::anchor::{Anchor, Standing, Start};
+use super::replay::{Reconstruction, Run};
+use super::state::{Accepted, State};
+use super::{Error, Goal};
+use crate::archive::replayed;
+use orion_api::{DatabaseId, Version};
+use orion_storage::base::Checkpoint;
+use orion_storage::overlay::{Snapshot, WalkError};
+use std::sync::Arc;
+
+/// Follows the database's entry in the replayed catalog.
+struct Catalogued {
+    database: DatabaseId,
+    /// `None` until the catalog has the database in the epoch of the replay.
+    snapshot: Option<Arc<Snapshot>>,
+}
+
+impl State for Catalogued {
+    async fn start(_: &Reconstruction<'_>, snapshot: Arc<Snapshot>) -> Result<Self, Error> {
+        Ok(Catalogued {
+            database: snapshot.database,
+            snapshot: Some(snapshot),
+        })
+    }
+
+    fn database(&self) -> DatabaseId {
+        self.database
+    }
+
+    fn version(&self) -> Version {
+        self.snapshot
+            .as_ref()
+            .map_or(Version(u64::MAX), |snapshot| snapshot.version)
+    }
+
+    fn advance(&mut self, _: Accepted) -> Result<(), Error> {
+        Ok(())
+    }
+
+    fn follow(&mut self, snapshot: Arc<Snapshot>) -> bool {
+        self.snapshot = Some(snapshot);
+        true
+    }
+
+    fn has_begun(&self) -> bool {
+        self.snapshot.is_some()
+    }
+}
+
+fn has_base(snapshot: &Snapshot) -> bool {
+    snapshot.checkpoint.as_ref().is_some_and(|at| !at.is_packed())
+}
+
+impl Reconstruction<'_> {
+    /// Returns `None` if the database had a base at the goal.
+    pub(super) async fn run_from_catalog<S: State>(&self) -> Result<Option<S>, Error> {
+        let Some((last, snapshot)) = self.catalogued().await?.filter(|(_, found)| !has_base(found)) else {
+            return Ok(None);
+        };
+        let mut damaged = Vec::from_iter(snapshot.checkpoint.as_deref().copied());
+        let damage = match self.start_checked(snapshot).await {
+            Err(error) if error.is_of_checkpoint() => error,
+            state => return state.map(Some),
+        };
+        for segment in (0..=last).rev() {
+            while let Some(anchor) = self.catalog_anchor(segment, &damaged).await? {
+                let run = self.follow(segment, anchor, true).await?;
+                let is_new = |found: &Arc<Snapshot>| {
+                    found.checkpoint.as_deref().is_none_or(|at| !damaged.contains(at))
+                };
+                let Some(snapshot) = run.state.snapshot.filter(is_new) else {
+                    break;
+                };
+                damaged.extend(snapshot.checkpoint.as_deref());
+                let start = Start {
+                    segment,
+                    version: snapshot.version,
+                    at_ms: run.anchor.complete_until_ms,
+                    takes_overlay: false,
+                };
+                match self.start_checked(snapshot).await {
+                    Err(error) if error.is_of_checkpoint() => {}
+                    state => {
+                        let reached = self.replay_segments(start, run.anchor, state?).await?;
+                        return self.pass_large_commits(reached).await.map(Some);
+                    }
+                }
+            }
+        }
+        Err(damage)
+    }
+
+    /// Reads the image first, because an overlay would meet its damage only when it is used.
+    async fn start_checked<S: State>(&self, snapshot: Arc<Snapshot>) -> Result<S, Error> {
+        if let Some(at) = &snapshot.checkpoint {
+            self.history
+                .pages
+                .bases
+                .header(at)
+                .await
+                .map_err(WalkError::from)?;
+        }
+        S::start(self, snapshot).await
+    }
+
+    /// Step 1. Returns the goal's version with its segment.
+    async fn catalogued(&self) -> Result<Option<(usize, Arc<Snapshot>)>, Error> {
+        for (segment, owner) in self.history.owners.iter().enumerate().rev() {
+            if self
+                .goal
+                .version
+                .is_some_and(|wanted| wanted < owner.start_version)
+            {
+                continue;
+            }
+            let Some(anchor) = self.catalog_anchor(segment, &[]).await? else {
+                // The archive of an epoch without commits may be gone.
+                match self.history.end_of(segment) == Some(owner.start_version) {
+                    true => continue,
+                    false => return Ok(None),
+                }
+            };
+            let run = self.follow(segment, anchor, false).await?;
+            // Otherwise the segment may have begun after the goal.
+            let is_in_time = |found: &Arc<Snapshot>| {
+                let begins_history = segment == 0 && owner.start_version == Version(0);
+                self.goal.time_ms.is_none()
+                    || run.was_in_time
+                    || found.version > owner.start_version
+                    || begins_history
+            };
+            if let Some(snapshot) = run.state.snapshot.clone().filter(is_in_time) {
+                return Ok(Some((segment, snapshot)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Replays a segment up to the goal, or only until the catalog has the database.
+    async fn follow(
+        &self,
+        segment: usize,
+        anchor: Anchor,
+        until_present: bool,
+    ) -> Result<Run<Catalogued>, Error> {
+        let state = Catalogued {
+            database: self.history.database,
+            snapshot: None,
+        };
+        let is_early = self.precedes_goal(anchor.complete_until_ms);
+        let mut run = self.run_of(segment, anchor, state);
+        run.until_present = until_present;
+        run.was_in_time = run.follow_catalog() && is_early;
+        Ok(self.replay(&self.history.chain(segment), run).await?.0)
+    }
+
+    /// Whether an archive snapshot of this time has no commit after the goal.
+    fn precedes_goal(&self, taken_at_ms: u64) -> bool {
+        let captured_ms = taken_at_ms.saturating_add(self.history.capture_ms());
+        self.goal.time_ms.is_none_or(|time_ms| captured_ms <= time_ms)
+    }
+
+    /// The latest place in a segment's archive that is not after the goal, and names no `damaged` image.
+    async fn catalog_anchor(&self, segment: usize, damaged: &[Checkpoint]) -> Result<Option<Anchor>, Error> {
+        let (history, Goal { version: wanted, .. }) = (self.history, self.goal);
+        let (chain, owner) = (history.chain(segment), &history.owners[segment]);
+        let qualifies = |anchor: &Anchor| match history.standing(&anchor.state, owner.epoch) {
+            Standing::Before => true,
+            Standing::After => false,
+            Standing::Within { version, .. } => {
+                let entry = anchor.state.catalog().get(history.database);
+                let image = entry.and_then(|entry| entry.published.load().checkpoint.clone());
+                wanted.is_none_or(|wanted| version <= wanted)
+                    && (version == owner.start_version || self.precedes_goal(anchor.complete_until_ms))
+                    && image.is_none_or(|at| !damaged.contains(&at))
+            }
+        };
+        let mut stored = replayed::list(&chain, u64::MAX).await?;
+        let early = stored
+            .iter()
+            .rposition(|snapshot| self.precedes_goal(snapshot.taken_at_ms));
+        stored.truncate(early.unwrap_or(0) + 1);
+        // The snapshots before `low` qualify, and those from `high` on do not. The newest usually does.
+        let (mut low, mut high, mut best) = (0, stored.len(), None);
+        while low < high {
+            let probe = if high == stored.len() {
+                high - 1
+            } else {
+                low.midpoint(high)
+            };
+            match history.load_anchor(&chain, &stored[probe], self.dir).await? {
+                Some(anchor) if qualifies(&anchor) => (low, best) = (probe + 1, Some(anchor)),
+                Some(_) => high = probe,
+                None => {
+                    stored.remove(probe);
+                    high -= 1;
+                }
+            }
+        }
+        match best {
+            Some(best) => Ok(Some(best)),
+            None => Ok(history.first_anchor(&chain).await?),
+        }
+    }
+}

@@ -1,0 +1,186 @@
+//! Small databases in packs, through the operations that touch stored data.
+
+mod adoption;
+
+use crate::restore::DIGEST;
+use crate::site::{Root, Site, eventually, output, value};
+use orion_api::Value;
+use orion_api::client::SqlOptions;
+use orion_core::clock::now_ms;
+use rustix::process::Signal;
+use std::path::PathBuf;
+
+/// Flushes soon, reads every page from the store after a restart, and packs up to about 700 rows.
+const SMALL: &str = "materialize: {age_seconds: 1, pack_bytes: 256KiB}\ndisk_cache_bytes: 0\n";
+
+async fn tables(root: &Root, site: &Site, database: &str) -> Vec<PathBuf> {
+    let mut files = root.files(&format!("db/{}", site.database(database).await.id));
+    files.retain(|file| file.extension().is_some_and(|extension| extension == "sst"));
+    files
+}
+
+async fn digest(site: &Site, database: &str) -> Value {
+    site.sql(database, DIGEST).await.expect(database)
+}
+
+/// After a clean stop, no log is replayed into the cache.
+async fn restart_cold(site: &mut Site) {
+    site.nodes[0].signal(Signal::TERM);
+    site.nodes[0].exited().await;
+    site.start().await;
+}
+
+async fn insert_once(site: &Site) {
+    let keyed = SqlOptions {
+        idempotency_key: Some("once".to_owned()),
+        ..SqlOptions::default()
+    };
+    let insert = "INSERT INTO t (filler) VALUES (x'01')";
+    value(&site.admin().with_database("app"), insert, &keyed)
+        .await
+        .expect("inserted");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_database_grows_out_of_its_pack_and_shrinks_back_with_its_keys_and_its_past() {
+    let root = Root::new().await;
+    let settings = format!("{SMALL}{}", root.set_root_keys("a"));
+    let mut site = root.site_with("us", 1, &settings, None).await;
+    site.create("app", 50).await;
+    insert_once(&site).await;
+    let mut past = Vec::new();
+    let shrink = ["DELETE FROM t WHERE id > 60", "VACUUM"];
+    for (rows, statements, is_packed) in [
+        (1, &[][..], true),
+        (1000, &[], false),
+        (1, &shrink, true),
+        (1, &[], true),
+    ] {
+        let before = (root.files("packs").len(), tables(&root, &site, "app").await.len());
+        site.insert("app", rows).await;
+        for sql in statements {
+            site.sql("app", sql).await.expect(sql);
+        }
+        past.push((digest(&site, "app").await, now_ms()));
+        site.materialized().await;
+        let after = (root.files("packs").len(), tables(&root, &site, "app").await.len());
+        assert!(
+            if is_packed {
+                after.0 > before.0
+            } else {
+                after.1 > before.1
+            },
+            "{before:?} {after:?}"
+        );
+        restart_cold(&mut site).await;
+        insert_once(&site).await;
+        assert_eq!(
+            Some(&digest(&site, "app").await),
+            past.last().map(|(rows, _)| rows)
+        );
+        site.db("verify app").await.expect("sound");
+    }
+    for (rows, time_ms) in past.iter().skip(1) {
+        assert_eq!(digest(&site, &format!("app@{time_ms}")).await, *rows);
+    }
+    assert_eq!(root.objects_with("filler"), [] as [PathBuf; 0]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cold_read_is_one_request_and_a_branch_writes_no_table() {
+    let root = Root::new().await;
+    let mut site = root.site_with("us", 1, SMALL, None).await;
+    site.create("app", 300).await;
+    let rows = digest(&site, "app").await;
+    site.materialized().await;
+    restart_cold(&mut site).await;
+    site.store.take_requests();
+    assert_eq!(digest(&site, "app").await, rows);
+    let mut requests = site.store.take_requests();
+    requests.retain(|request| request.contains("/packs/") || request.contains("/manifest"));
+    assert_eq!(requests.len(), 1, "{requests:?}");
+
+    site.db("branch app copy").await.expect("branched");
+    site.insert("app", 1).await;
+    site.materialized().await;
+    restart_cold(&mut site).await;
+    assert_eq!(digest(&site, "copy").await, rows);
+    assert_eq!(tables(&root, &site, "copy").await, [] as [PathBuf; 0]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_create_from_a_template_costs_few_requests() {
+    let root = Root::new().await;
+    let site = root.site_with("us", 1, SMALL, None).await;
+    site.create("template", 30).await;
+    site.materialized().await;
+    site.db("create first --template template")
+        .await
+        .expect("created");
+    site.store.take_requests();
+    site.db("create app --template template").await.expect("created");
+    let mut requests = site.store.take_requests();
+    requests.retain(|request| !request.contains("/archive/") && !request.contains("/packs/"));
+    assert!(requests.len() <= 8, "{requests:#?}");
+    site.owns("app", 30).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_damaged_or_missing_pack_is_not_served_and_a_rebuild_repairs_its_databases() {
+    let flip: fn(&PathBuf) = |pack| {
+        let mut bytes = std::fs::read(pack).expect("read");
+        bytes.iter_mut().step_by(100).for_each(|byte| *byte ^= 1);
+        std::fs::write(pack, bytes).expect("written");
+    };
+    let cut: fn(&PathBuf) = |pack| std::fs::write(pack, "").expect("written");
+    let delete: fn(&PathBuf) = |pack| std::fs::remove_file(pack).expect("removed");
+    let root = Root::new().await;
+    let mut site = root.site_with("us", 1, SMALL, None).await;
+    for (database, damage) in [("flipped", flip), ("cut", cut), ("deleted", delete)] {
+        site.create(database, 100).await;
+        site.materialized().await;
+        let sound = root.files("packs");
+        site.insert(database, 100).await;
+        let rows = digest(&site, database).await;
+        site.materialized().await;
+        root.files("packs")
+            .iter()
+            .filter(|pack| !sound.contains(pack))
+            .for_each(damage);
+        let found = site.db(&format!("verify {database}")).await.expect_err("damaged");
+        assert!(found.contains("orion db rebuild"), "{found}");
+        restart_cold(&mut site).await;
+        site.sql(database, DIGEST).await.expect_err("it is damaged");
+
+        site.db(&format!("rebuild {database}")).await.expect("rebuilt");
+        assert_eq!(digest(&site, database).await, rows);
+        site.owns(database, 200).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_recovery_keeps_the_images_and_a_move_leaves_them_behind() {
+    let root = Root::new().await;
+    let mut site = root.site_with("us", 1, SMALL, None).await;
+    site.create("app", 100).await;
+    tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+    let (first, first_ms) = (digest(&site, "app").await, now_ms());
+    site.materialized().await;
+    site.insert("app", 100).await;
+    site.archived().await;
+    site.destroy();
+    let mut recover = site.nodes[0].command("recover");
+    recover.arg("--group-is-lost");
+    output(recover).await.expect("recovered");
+    site.start().await;
+    site.owns("app", 200).await;
+    assert_eq!(tables(&root, &site, "app").await, [] as [PathBuf; 0]);
+
+    site.materialized().await;
+    site.db("groups create eu").await.expect("created");
+    eventually("the move", async || site.db("move app --target-group eu").await).await;
+    assert_eq!(digest(&site, &format!("app@{first_ms}")).await, first);
+    std::fs::remove_dir_all(root.object("packs")).expect("removed");
+    restart_cold(&mut site).await;
+    site.owns("app", 201).await;
+}
