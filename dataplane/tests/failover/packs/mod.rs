@@ -184,3 +184,36 @@ async fn a_recovery_keeps_the_images_and_a_move_leaves_them_behind() {
     restart_cold(&mut site).await;
     site.owns("app", 201).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_database_is_restored_after_its_namesake_has_moved_away() {
+    let root = Root::new().await;
+    let site = root.site_with("us", 1, SMALL, None).await;
+    site.db("groups create eu").await.expect("created");
+    site.create("template", 1).await;
+    site.db("create app --template template").await.expect("created");
+    site.insert("app", 1).await;
+    eventually("the move", async || site.db("move app --target-group eu").await).await;
+    site.db("drop app").await.expect("dropped");
+
+    site.create("app", 5).await;
+    let (rows, version) = (digest(&site, "app").await, site.database("app").await.version);
+    site.insert("app", 1).await;
+    assert_eq!(digest(&site, &format!("app@v{version}")).await, rows);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_branch_is_read_at_the_time_of_its_first_base() {
+    let root = Root::new().await;
+    let settings = format!("{SMALL}limits: {{large_transaction_bytes: 65536}}\n");
+    let site = root.site_with("us", 1, &settings, None).await;
+    site.create("app", 5).await;
+    site.db("branch app copy").await.expect("branched");
+    // The checkpoint of this large commit is a restore point only from the next second on.
+    tokio::time::sleep(std::time::Duration::from_millis(2000 - now_ms() % 1000)).await;
+    site.insert("copy", 300).await;
+    let (rows, time_ms) = (digest(&site, "copy").await, now_ms());
+    tokio::time::sleep(std::time::Duration::from_millis(5)).await;
+    site.insert("copy", 1).await;
+    assert_eq!(digest(&site, &format!("copy@{time_ms}")).await, rows);
+}

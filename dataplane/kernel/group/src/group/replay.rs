@@ -122,6 +122,12 @@ impl Replay {
         addresses.filter(|address| !address.is_empty()).collect()
     }
 
+    /// Removes all other databases, so that their commits are refused instead of applied.
+    pub(crate) fn keep_only(&self, id: DatabaseId) {
+        let kept = self.catalog.get(id).into_iter().chain(self.catalog.followed(id));
+        self.catalog.replace(kept.collect());
+    }
+
     /// Removes the table of packs, which another group has inherited.
     pub(crate) fn forget_packs(&self) {
         let mut objects = self.catalog.objects.all();

@@ -15,15 +15,15 @@ use orion_storage::overlay::{Snapshot, WalkError};
 use std::sync::Arc;
 
 /// Follows the database's entry in the replayed catalog.
-struct Catalogued {
+struct Follower {
     database: DatabaseId,
     /// `None` until the catalog has the database in the epoch of the replay.
     snapshot: Option<Arc<Snapshot>>,
 }
 
-impl State for Catalogued {
+impl State for Follower {
     async fn start(_: &Reconstruction<'_>, snapshot: Arc<Snapshot>) -> Result<Self, Error> {
-        Ok(Catalogued {
+        Ok(Follower {
             database: snapshot.database,
             snapshot: Some(snapshot),
         })
@@ -53,20 +53,32 @@ impl State for Catalogued {
     }
 }
 
-fn has_base(snapshot: &Snapshot) -> bool {
-    snapshot.checkpoint.as_ref().is_some_and(|at| !at.is_packed())
+/// The version that a replayed catalog has at the goal.
+pub(super) struct Catalogued {
+    segment: usize,
+    snapshot: Arc<Snapshot>,
+}
+
+impl Catalogued {
+    pub(super) fn has_base(&self) -> bool {
+        self.snapshot
+            .checkpoint
+            .as_ref()
+            .is_some_and(|at| !at.is_packed())
+    }
 }
 
 impl Reconstruction<'_> {
-    /// Returns `None` if the database had a base at the goal.
-    pub(super) async fn run_from_catalog<S: State>(&self) -> Result<Option<S>, Error> {
-        let Some((last, snapshot)) = self.catalogued().await?.filter(|(_, found)| !has_base(found)) else {
-            return Ok(None);
-        };
+    /// Starts from the catalog's version, or else takes step 2.
+    pub(super) async fn run_from_catalog<S: State>(&self, found: Catalogued) -> Result<S, Error> {
+        let Catalogued {
+            segment: last,
+            snapshot,
+        } = found;
         let mut damaged = Vec::from_iter(snapshot.checkpoint.as_deref().copied());
         let damage = match self.start_checked(snapshot).await {
             Err(error) if error.is_of_checkpoint() => error,
-            state => return state.map(Some),
+            state => return state,
         };
         for segment in (0..=last).rev() {
             while let Some(anchor) = self.catalog_anchor(segment, &damaged).await? {
@@ -88,7 +100,7 @@ impl Reconstruction<'_> {
                     Err(error) if error.is_of_checkpoint() => {}
                     state => {
                         let reached = self.replay_segments(start, run.anchor, state?).await?;
-                        return self.pass_large_commits(reached).await.map(Some);
+                        return self.pass_large_commits(reached).await;
                     }
                 }
             }
@@ -109,8 +121,8 @@ impl Reconstruction<'_> {
         S::start(self, snapshot).await
     }
 
-    /// Step 1. Returns the goal's version with its segment.
-    async fn catalogued(&self) -> Result<Option<(usize, Arc<Snapshot>)>, Error> {
+    /// Step 1.
+    pub(super) async fn catalogued(&self) -> Result<Option<Catalogued>, Error> {
         for (segment, owner) in self.history.owners.iter().enumerate().rev() {
             if self
                 .goal
@@ -136,7 +148,7 @@ impl Reconstruction<'_> {
                     || begins_history
             };
             if let Some(snapshot) = run.state.snapshot.clone().filter(is_in_time) {
-                return Ok(Some((segment, snapshot)));
+                return Ok(Some(Catalogued { segment, snapshot }));
             }
         }
         Ok(None)
@@ -148,8 +160,8 @@ impl Reconstruction<'_> {
         segment: usize,
         anchor: Anchor,
         until_present: bool,
-    ) -> Result<Run<Catalogued>, Error> {
-        let state = Catalogued {
+    ) -> Result<Run<Follower>, Error> {
+        let state = Follower {
             database: self.history.database,
             snapshot: None,
         };

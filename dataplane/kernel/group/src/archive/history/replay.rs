@@ -2,6 +2,7 @@
 
 use super::anchor::{Anchor, Standing, Start};
 use super::file::DatabaseFile;
+use super::packed::Catalogued;
 use super::state::{Accepted, State};
 use super::{Error, Goal, History, Point, segment_of};
 use crate::archive;
@@ -97,30 +98,50 @@ pub(super) struct Run<S> {
     at_ms: u64,
 }
 
+/// Returns `None` if another starting point may still succeed, and keeps the first such error in `failure`.
+fn or_note<T>(result: Result<T, Error>, failure: &mut Option<Error>) -> Result<Option<T>, Error> {
+    match result {
+        Err(error) if error.is_of_history() => {
+            failure.get_or_insert(error);
+            Ok(None)
+        }
+        result => result.map(Some),
+    }
+}
+
 impl Reconstruction<'_> {
     /// Reconstructs the goal.
     pub async fn run<S: State>(&self) -> Result<S, Error> {
         if self.history.pages.bases.retention().is_none() || self.goal.version == Some(Version(0)) {
             return self.run_from_points().await;
         }
-        // A large database is unlikely to have been packed since, so that replay would be in vain.
-        let mut of_points = None;
-        if self.history.size_near(self.goal).await > SMALL_BYTES {
-            match self.run_from_points().await {
-                Err(error) if error.is_of_history() => of_points = Some(error),
-                state => return state,
-            }
+        // A large database is unlikely to have been packed since, so the catalog's replay would be in vain.
+        let mut failure = None;
+        let is_large = self.history.size_near(self.goal).await > SMALL_BYTES;
+        if is_large && let Some(state) = or_note(self.run_from_points().await, &mut failure)? {
+            return Ok(state);
         }
-        let of_catalog = match Box::pin(self.run_from_catalog()).await {
-            Ok(Some(state)) => return Ok(state),
-            Err(error) if !error.is_of_history() => return Err(error),
-            other => other.err().filter(Error::is_of_checkpoint),
-        };
-        let state = match of_points {
-            Some(error) => Err(error),
-            None => self.run_from_points().await,
-        };
-        state.map_err(|error| of_catalog.filter(|_| error.is_of_history()).unwrap_or(error))
+        let catalogued = or_note(Box::pin(self.catalogued()).await, &mut None)?.flatten();
+        // A restore point outlasts the checkpoint that the catalog names.
+        let prefers_points = catalogued.as_ref().is_none_or(Catalogued::has_base);
+        if !is_large
+            && prefers_points
+            && let Some(state) = or_note(self.run_from_points().await, &mut failure)?
+        {
+            return Ok(state);
+        }
+        if let Some(catalogued) = catalogued
+            && let Some(state) = or_note(Box::pin(self.run_from_catalog(catalogued)).await, &mut failure)?
+        {
+            return Ok(state);
+        }
+        match failure {
+            Some(failure) if is_large || prefers_points => Err(failure),
+            failure => self
+                .run_from_points()
+                .await
+                .map_err(|error| failure.unwrap_or(error)),
+        }
     }
 
     /// Reconstructs the goal from the newest checkpoint before it that is intact.
@@ -219,6 +240,7 @@ impl Reconstruction<'_> {
     pub(super) fn run_of<S>(&self, segment: usize, anchor: Anchor, state: S) -> Run<S> {
         let (history, end) = (self.history, self.history.end_of(segment));
         let tombstone = (history.tombstone.as_ref()).filter(|_| end.or(self.goal.version).is_none());
+        anchor.state.keep_only(history.database);
         Run {
             anchor,
             state,
@@ -415,8 +437,11 @@ impl<S: State> Run<S> {
         self.reached()
     }
 
-    /// Applies the commands of an entry one by one, and skips the pages of other databases. A replay that ends
-    /// within a batch may apply it again, because the state machine refuses what it has applied.
+    /// Applies the commands of an entry one by one. A replay that ends within a batch may apply it again,
+    /// because the state machine refuses what it has applied.
+    ///
+    /// INVARIANT: another database is left out whole or not at all. Without some of its commits, it could keep a
+    /// name that it has given up. Tested by `a_database_is_restored_after_its_namesake_has_moved_away`.
     fn apply(&mut self, entry: &Entry, archived_ms: u64) -> Result<Option<Reached>, Error> {
         let EntryPayload::Normal(proposal) = &entry.payload else {
             let reached = self.apply_command(entry, archived_ms);
@@ -425,8 +450,8 @@ impl<S: State> Run<S> {
         };
         let id = self.state.database();
         let is_foreign = |kind: &Kind| match kind {
-            Kind::Commit(commit) => commit.body().is_ok_and(|body| body.database() != Some(id)),
-            Kind::Pages(pages) => pages.database[..] != id.as_bytes()[..],
+            Kind::Create(create) => create.database[..] != id.as_bytes()[..],
+            Kind::Import(import) => import.create.database[..] != id.as_bytes()[..],
             Kind::Adopt(adopt) => adopt.database[..] != id.as_bytes()[..],
             _ => false,
         };
