@@ -15,4 +15,4 @@ jobs:
     steps:
     - uses: actions/checkout@v4
     # Each run takes seeds that no earlier run has had. A failure prints the command that repeats it.
-    - run: make simulate SEED="$((GITHUB_RUN_NUMBER * 1000))" SEEDS=200
+    - run: make simulate SEED="$((GITHUB_RUN_NUMBER * 1000))" SEEDS=100

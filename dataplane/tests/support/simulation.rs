@@ -20,6 +20,22 @@ const INHERITED: [&str; 6] = [
     orion_simulator::shared::CALLS_VARIABLE,
 ];
 
+/// The variables besides the seed that decide what a run does.
+const DECISIVE: [&str; 4] = ["ORION_BUG", "ORION_WITH", "ORION_WITHOUT", "ORION_SCHEDULE"];
+
+/// The kinds of round in all binaries.
+const ROUNDS: [&str; 6] = ["root", "clouds", "transfers", "partition", "chaos", "members"];
+
+/// The bugs that `ORION_BUG` can name.
+const BUGS: [InjectedBug; 6] = [
+    InjectedBug::TrustedListing,
+    InjectedBug::TrustedClock,
+    InjectedBug::SkippedCompensation,
+    InjectedBug::UnsyncedLog,
+    InjectedBug::EarlyRelease,
+    InjectedBug::EndlessLease,
+];
+
 /// How much of its trace a failure shows.
 const LAST_LINES: usize = 40;
 
@@ -118,10 +134,32 @@ fn in_parallel<T>(jobs: impl Iterator<Item = T> + Send, work: impl Fn(T, usize) 
     });
 }
 
+/// Reads a variable that lists some of the `known` names.
+fn names_in(variable: &str, known: &[String]) -> Vec<String> {
+    let list = std::env::var(variable).unwrap_or_default();
+    let names = Vec::from_iter(list.split_terminator(',').map(str::to_owned));
+    for name in &names {
+        assert!(
+            known.contains(name),
+            "{variable} has {name:?}; choose from {}",
+            known.join(", ")
+        );
+    }
+    names
+}
+
+/// The command that repeats a run.
+fn repetition(round: Round, seed: u64) -> String {
+    let assignment = |name| Some(format!("{name}={} ", std::env::var(name).ok()?));
+    let variables = String::from_iter(DECISIVE.into_iter().filter_map(assignment));
+    format!("{variables}make simulate SEED={seed} ROUND={}", round.name)
+}
+
 /// Runs each round with each seed, and fails with the cause of each failure.
 pub fn assert_pass(rounds: &[Round], seeds: Range<u64>) {
-    let chosen = std::env::var("ORION_ROUND").unwrap_or_default();
-    let is_chosen = |round: &&Round| chosen.is_empty() || chosen.split(',').any(|name| name == round.name);
+    names_in("ORION_BUG", &BUGS.map(|bug| format!("{bug:?}")));
+    let chosen = names_in("ORION_ROUND", &ROUNDS.map(str::to_owned));
+    let is_chosen = |round: &&Round| chosen.is_empty() || chosen.iter().any(|name| name == round.name);
     let runs = seeds.flat_map(|seed| rounds.iter().filter(is_chosen).map(move |round| (*round, seed)));
     let failures = Mutex::new(Vec::new());
     in_parallel(runs, |(round, seed), core| {
@@ -133,9 +171,8 @@ pub fn assert_pass(rounds: &[Round], seeds: Range<u64>) {
         }
         println!("{}", round.report(seed, &outcome));
         if outcome.failure.is_some() {
-            failures
-                .lock()
-                .push(format!("make simulate SEED={seed} ROUND={}", round.name));
+            println!("to repeat it: {}", repetition(round, seed));
+            failures.lock().push(repetition(round, seed));
         }
     });
     let failures = failures.into_inner();

@@ -50,11 +50,16 @@ fn enabled() -> Vec<&'static str> {
     let mut all = Vec::from_iter(super::operations::names().chain(super::clouds::names()));
     let [with, without] = ["ORION_WITH", "ORION_WITHOUT"].map(|variable| {
         let list = std::env::var(variable).unwrap_or_default();
-        let known = |name| all.iter().copied().find(|known| *known == name).ok_or(name);
-        Vec::from_iter(
-            list.split_terminator(',')
-                .map(|name| known(name).expect("an operation")),
-        )
+        let known = |name| {
+            let found = all.iter().copied().find(|known| *known == name);
+            found.unwrap_or_else(|| {
+                panic!(
+                    "{variable} has {name:?}, and the operations are {}",
+                    all.join(", ")
+                )
+            })
+        };
+        Vec::from_iter(list.split_terminator(',').map(known))
     });
     if !with.is_empty() {
         all = with;

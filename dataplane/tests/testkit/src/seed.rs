@@ -25,7 +25,14 @@ pub fn seeded(rounds: u64) -> (SmallRng, u64) {
 
 /// A seed for each round, counting up from `ORION_SEED`, so that each round can be repeated alone.
 pub fn of_rounds(rounds: u64) -> Range<u64> {
-    let ordered = |name: &str| std::env::var(name).ok().and_then(|value| value.parse().ok());
+    let ordered = |name: &str| {
+        let value = std::env::var(name).ok().filter(|value| !value.is_empty())?;
+        Some(
+            value
+                .parse()
+                .unwrap_or_else(|_| panic!("{name} must be a number, and is {value:?}")),
+        )
+    };
     let seed: u64 = ordered("ORION_SEED").unwrap_or(20_261_121);
     let rounds = ordered("ORION_ROUNDS").unwrap_or(rounds);
     println!("ORION_SEED={seed} ORION_ROUNDS={rounds}");
