@@ -84,7 +84,7 @@ impl World {
                 Root::new().await
             }
         };
-        root.adopts = seed % 13 % 4 != 0;
+        root.adopts = !(seed % 13).is_multiple_of(4);
         journal.note(format_args!(
             "start groups of {members} on {store:?}; fleet: {is_fleet}, encrypted: {is_encrypted}, tokens: {}",
             tokens.is_some()

@@ -316,12 +316,14 @@ impl Keys {
 
     /// Fails if a group is encrypted, and this node lacks its root key. This writes nothing.
     pub async fn check(&self, group: &GroupName) -> Result<(), Error> {
-        match self.has_root_key() && self.open_keyring().await? {
-            false if self.0.store.get(&marker(group)).await?.is_some() => Err(match self.has_root_key() {
-                true => Error::NoKeyring,
-                false => Error::NoRootKey,
-            }),
-            _ => Ok(()),
+        let has_keyring = async || Ok::<_, Error>(self.has_root_key() && self.open_keyring().await?);
+        // Another member may create the keyring and the marker between the first two reads.
+        if has_keyring().await? || self.0.store.get(&marker(group)).await?.is_none() || has_keyring().await? {
+            return Ok(());
         }
+        Err(match self.has_root_key() {
+            true => Error::NoKeyring,
+            false => Error::NoRootKey,
+        })
     }
 }

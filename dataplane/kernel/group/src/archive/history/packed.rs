@@ -196,8 +196,8 @@ impl Reconstruction<'_> {
         let mut stored = replayed::list(&chain, u64::MAX).await?;
         let early = stored
             .iter()
-            .rposition(|snapshot| self.precedes_goal(snapshot.taken_at_ms));
-        stored.truncate(early.unwrap_or(0) + 1);
+            .take_while(|snapshot| self.precedes_goal(snapshot.taken_at_ms));
+        stored.truncate(early.count().max(1));
         // The snapshots before `low` qualify, and those from `high` on do not. The newest usually does.
         let (mut low, mut high, mut best) = (0, stored.len(), None);
         while low < high {

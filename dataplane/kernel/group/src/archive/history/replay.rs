@@ -545,8 +545,7 @@ impl<S: State> Run<S> {
         // Only an archive that has the database can vouch for it. Another group may have had the same name.
         let is_present = matches!(self.check_has_all()?, Standing::Within { .. });
         let is_complete = (self.goal.time_ms).is_some_and(|time_ms| self.anchor.complete_until_ms > time_ms);
-        let is_known = is_present || !self.state.has_begun();
-        Ok((self.reached_by_version()).or((is_known && is_complete).then_some(Reached::Goal)))
+        Ok((self.reached_by_version()).or((is_present && is_complete).then_some(Reached::Goal)))
     }
 
     /// Fails if the goal precedes the database. The replay would otherwise yield an empty database.
