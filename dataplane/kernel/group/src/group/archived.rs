@@ -63,7 +63,7 @@ impl Group {
 
     /// Whether the archive has the entry that last created, stored or dropped a database.
     pub fn has_archived_state_of(&self, database: &super::Database) -> bool {
-        self.has_archived(self.state_index(database))
+        self.has_archived_changes(self.state_index(database))
     }
 
     /// The index of that entry, or a later one.
@@ -72,10 +72,10 @@ impl Group {
         stored.max(self.catalog.loaded_index.load(Ordering::Acquire))
     }
 
-    /// Waits until the archive has the entry at `index`. The group must have an archiver.
+    /// Waits until the archive has every change up to `index`. The group must have an archiver.
     pub async fn wait_for_archived_index(&self, index: u64) {
         let mut pauses = POLL;
-        while !self.has_archived(index) {
+        while !self.has_archived_changes(index) {
             self.fencing.wake_archiver();
             pauses.wait().await;
         }

@@ -292,6 +292,11 @@ impl Group {
                 && self.waits.archived_below.load(Ordering::Acquire) > index)
     }
 
+    /// Like [`Group::has_archived`], but ignores the progress markers that an idle group does not archive.
+    pub(super) fn has_archived_changes(&self, index: u64) -> bool {
+        self.has_archived(index) || self.waits.archived_below.load(Ordering::Acquire) > index
+    }
+
     /// Whether a write has ever waited for the archive.
     pub(crate) fn has_awaited_archive(&self) -> bool {
         self.waits.has_awaited_archive.load(Ordering::Relaxed)

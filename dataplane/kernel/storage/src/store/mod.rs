@@ -266,9 +266,16 @@ impl Store {
 
     /// Writes or replaces an object. One request.
     pub(crate) async fn put(&self, path: &Path, content: Bytes) -> Result<(), Error> {
-        self.bounded(path, self.objects.put(path, content.into()))
-            .await
-            .map(drop)
+        let put = || self.bounded(path, self.objects.put(path, content.clone().into()));
+        let free_at = tokio::time::Instant::now() + rewrites::REWRITE_INTERVAL;
+        match put().await {
+            // Another process may just have written the name, and the client's retries can all be too early.
+            Err(error) if error.kind() == Kind::Unavailable && tokio::time::Instant::now() < free_at => {
+                tokio::time::sleep_until(free_at).await;
+                put().await.map(drop)
+            }
+            written => written.map(drop),
+        }
     }
 
     /// Deletes these objects, and ignores missing ones. S3 deletes 1,000 per request, other stores ten at a

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
 /// The least time from the end of one write of a name to the start of the next.
-const REWRITE_INTERVAL: Duration = Duration::from_secs(1);
+pub(super) const REWRITE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// When each name that this node has written lately may be written again.
 #[derive(Debug, Default)]
