@@ -248,6 +248,13 @@ pub(super) fn mergeable(chain: &[Part], next: u64) -> Vec<(Part, Vec<Part>)> {
     merged
 }
 
+/// How many of `parts` a replay requests at the same time. Small objects cost only their round trips.
+pub(super) fn prefetched(parts: &[Part]) -> usize {
+    const BYTES_MAX: u64 = 32 << 20;
+    let largest = parts.iter().map(|part| part.bytes).max().unwrap_or(0);
+    (BYTES_MAX / largest.max(1)).clamp(2, 32) as usize
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -18,9 +18,6 @@ use std::path::Path;
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// The number of objects that are prefetched.
-const AHEAD: usize = 4;
-
 /// The result of replaying an archive.
 pub struct Replayed {
     /// The state after the last replayed entry.
@@ -161,8 +158,9 @@ async fn read(chain: &Chain, replayed: &mut Replayed) -> Result<bool, Error> {
         }
     }
     let parts = chain::behind(parts, replayed.next);
+    let ahead = chain::prefetched(&parts);
     let fetched = stream::iter(parts).map(|part| chain.read(part));
-    let mut fetched = std::pin::pin!(fetched.buffered(AHEAD));
+    let mut fetched = std::pin::pin!(fetched.buffered(ahead));
     replayed.end = End::Newest;
     let (mut is_whole, mut damaged) = (true, None);
     while let Some(objects) = fetched.next().await {

@@ -24,9 +24,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// The number of archive objects that are prefetched. Each has up to 16 MiB.
-const AHEAD: usize = 2;
-
 /// How long a replay waits for an archive that does not grow.
 const LAG_MAX: Duration = Duration::from_secs(30);
 
@@ -353,7 +350,8 @@ impl Reconstruction<'_> {
             let parts = chain::overlapping(listed.clone(), before).into_iter();
             let parts = Vec::from_iter(parts.chain(chain::behind(listed, before)));
             let fetch = |part: chain::Part| async move { (part.bytes, chain.read(part).await) };
-            let mut fetched = stream::iter(parts).map(fetch).buffered(AHEAD);
+            let ahead = chain::prefetched(&parts);
+            let mut fetched = stream::iter(parts).map(fetch).buffered(ahead);
             let mut found = None;
             while found.is_none()
                 && let Some((length, objects)) = fetched.next().await
