@@ -59,6 +59,17 @@ async fn a_clock_that_is_ahead_ends_nothing_and_delays_no_erasure() {
     let ttl = json!({"column": "at", "seconds": 86_400, "format": "seconds"});
     Api::at(site.url(), None).ok("PUT /app/ttl/events", ttl).await;
     connect().await.check("SET k v EX 86400", "+OK").await;
+    let (api, clear) = (
+        Api::at(site.url(), None),
+        json!({"statements": ["DELETE FROM t"]}),
+    );
+    api.ok("PUT /preview/procedures/clear", clear).await;
+    let in_a_week = "SELECT strftime('%FT%TZ', 'now', '+7 days')";
+    let Ok(Value::Text(in_a_week)) = site.sql("app", in_a_week).await else {
+        panic!("no time");
+    };
+    let schedule = json!({"procedure": "clear", "at": in_a_week});
+    api.ok("PUT /preview/schedules/clear", schedule).await;
 
     set_clock(&clocks, MONTH_MS);
     until_reported(&site, true).await;
@@ -108,4 +119,25 @@ async fn a_drop_under_a_clock_that_is_behind_keeps_its_whole_retention() {
     .await;
     site.db("undrop kept").await.expect("undropped");
     site.owns("kept", 3).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_branch_has_a_past_although_older_archive_objects_claim_a_later_time() {
+    let (root, dir) = (Root::new().await, tempfile::tempdir().expect("a folder"));
+    let (mut site, clocks) = (root.site("us").await, dir.path().join("clocks"));
+    restart(&mut site, &clocks, MONTH_MS).await;
+    site.create("app", 3).await;
+    site.archived().await;
+    set_clock(&clocks, 0);
+    until_reported(&site, false).await;
+
+    site.db("branch app copy").await.expect("branched");
+    site.insert("copy", 1).await;
+    // The past of a database begins at a whole second.
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    let view = format!("copy@{}", orion_core::clock::now_ms());
+    tokio::time::sleep(Duration::from_millis(5)).await;
+    site.insert("copy", 1).await;
+    let count = site.sql(view.as_str(), "SELECT count(*) FROM t").await;
+    assert_eq!(count.expect("read"), Value::Integer(4));
 }

@@ -125,6 +125,14 @@ impl CheckedClock {
         (now.wall_ms - self.gap_ms(now).unwrap_or(0).max(0)).cast_unsigned()
     }
 
+    /// The time for work that must be neither early nor late: the store's, if the wall clock disagrees with
+    /// it. Without the store's time a gap may be a real downtime, so the wall clock counts.
+    pub fn likeliest_ms(&self) -> u64 {
+        let now = Reading::now();
+        let gap_ms = self.gap_ms(now).filter(|_| self.0.follows_store.load(Relaxed));
+        (now.wall_ms - gap_ms.unwrap_or(0)).cast_unsigned()
+    }
+
     /// How the clocks disagree, if they do.
     pub fn disagreement(&self) -> Option<Disagreement> {
         self.disagreement_at(Reading::now())
@@ -284,6 +292,7 @@ mod tests {
             assert!(clock.agreed_ms().is_none() && !clock.has_passed(0));
             assert!(clock.latest_ms().abs_diff(wall_ms.max(store_ms)) < 60_000);
             assert!(clock.earliest_ms().abs_diff(wall_ms.min(store_ms)) < 60_000);
+            assert!(clock.likeliest_ms().abs_diff(store_ms) < 60_000);
             clock.follow_store(wall_ms);
             assert!(clock.has_passed(wall_ms));
         }

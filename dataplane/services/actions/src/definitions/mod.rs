@@ -14,7 +14,6 @@ pub(crate) mod webhooks;
 pub(crate) use delivery::Sender;
 pub(crate) use routes::add_routes;
 
-use crate::now_ms;
 pub(crate) use history::History;
 
 use crate::rows::{self, select, text};
@@ -209,7 +208,10 @@ impl Row {
         (self.database_id, self.state, self.error) = (transaction.database, State::Active, None);
         match self.kind {
             Kind::Procedure | Kind::Ttl => Ok(()),
-            Kind::Schedule => schedules::plan(self, since_ms.unwrap_or_else(now_ms)),
+            Kind::Schedule => {
+                let now_ms = transaction.clock().likeliest_ms().cast_signed();
+                schedules::plan(self, since_ms.unwrap_or(now_ms))
+            }
             Kind::Webhook => webhooks::place(self, transaction, since_ms, restored),
         }
     }

@@ -111,7 +111,7 @@ impl Keeper {
             let Some(alarm) = entry.policy().alarm().filter(|_| entry.holds_name()) else {
                 return;
             };
-            let (version, now) = (entry.published.load().version.0, now_ms());
+            let (version, now) = (entry.published.load().version.0, self.now_ms());
             let Some(Known {
                 due_ms, awaits_clock, ..
             }) = known.filter(|it| it.version == version && it.due_ms.is_none_or(|due| due > now))
@@ -149,6 +149,13 @@ impl Keeper {
         }
     }
 
+    /// INVARIANT: a wall clock that is ahead of the store's fires no schedule early. A schedule would run all
+    /// times up to the wrong one, and then none. Tested by
+    /// `a_clock_that_is_ahead_ends_nothing_and_delays_no_erasure`.
+    fn now_ms(&self) -> i64 {
+        self.group.pages.bases.clock().likeliest_ms().cast_signed()
+    }
+
     async fn visit(&mut self, alarm: Alarm) -> Result<Known, Error> {
         let server = Arc::clone(&self.server);
         let _turn = server.visits.acquire().await;
@@ -178,7 +185,11 @@ impl Keeper {
             .await?;
         }
         let due_of = |row: &Row| row.due_ms.unwrap_or_default();
-        for row in look.schedules.iter().take_while(|row| due_of(row) <= now_ms()) {
+        for row in look
+            .schedules
+            .iter()
+            .take_while(|row| due_of(row) <= self.now_ms())
+        {
             schedules::fire(&server, &database, row).await?;
         }
         let next = look.schedules.first().map(due_of).into_iter();
