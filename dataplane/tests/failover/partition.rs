@@ -281,7 +281,6 @@ async fn round(seed: u64) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_partitioned_source_and_its_successor_never_serve_at_the_same_time() {
-    let (mut rng, rounds) = seed::seeded(tier::pick(4, 12));
-    let seeds = Vec::from_iter((0..rounds).map(|_| rng.random()));
+    let seeds = seed::of_rounds(tier::pick(4, 12));
     stream::iter(seeds).for_each_concurrent(2, round).await;
 }

@@ -121,3 +121,24 @@ async fn a_key_under_another_name_is_damage() {
         store::Kind::Corrupt
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_node_starts_while_another_turns_encryption_on() {
+    use object_store::throttle::{ThrottleConfig, ThrottledStore};
+    use std::time::Duration;
+    let slow = ThrottleConfig {
+        wait_get_per_call: Duration::from_secs(1),
+        ..ThrottleConfig::default()
+    };
+    let group = "default".parse().expect("a name");
+    for delay_ms in [500, 1500, 2500] {
+        let store = Store::memory();
+        let slow = Store::wrap(Arc::new(ThrottledStore::new(store.objects(), slow)));
+        let starting = Keys::new(slow, root(&[1]));
+        let turn_on = async {
+            tokio::time::sleep(Duration::from_millis(delay_ms)).await;
+            started(&store, &[1]).await.mark(&group).await
+        };
+        tokio::try_join!(starting.check(&group), turn_on).expect("both start");
+    }
+}

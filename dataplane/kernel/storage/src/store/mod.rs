@@ -153,11 +153,7 @@ impl Store {
     }
 
     /// A part of an object, or `None` if there is no such object. It is short if the object ends early.
-    pub(crate) async fn get_range(
-        &self,
-        path: &Path,
-        range: std::ops::Range<u64>,
-    ) -> Result<Option<Bytes>, Error> {
+    pub async fn get_range(&self, path: &Path, range: std::ops::Range<u64>) -> Result<Option<Bytes>, Error> {
         let read = async {
             match self.objects.get_range(path, range.clone()).await {
                 Ok(part) => Ok(Some(part)),

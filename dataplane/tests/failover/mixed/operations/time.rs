@@ -23,6 +23,9 @@ const DAY: Duration = Duration::from_secs(24 * 3600);
 /// How long the servers keep dropped databases and restore points.
 const RETENTION_MS: u64 = 7 * DAY.as_millis() as u64;
 
+/// How long a purged database stays in the listings.
+const LISTED_MS: u64 = 7 * DAY.as_millis() as u64;
+
 /// How long the servers run after each skip, to do the work that has become due.
 const WORK: Duration = Duration::from_millis(1500);
 
@@ -68,6 +71,15 @@ pub async fn pass_weeks(world: &mut World) {
         .api()
         .ok(&format!("PUT /{name}/procedures/daily"), procedure)
         .await;
+    // With a `file://` store, a clock that was ahead has used up the times of an older schedule.
+    if world.root.disk.is_some() {
+        drop(
+            server
+                .api()
+                .send(&format!("DELETE /{name}/schedules/daily"), "")
+                .await,
+        );
+    }
     let schedule = json!({"procedure": "daily", "cron": "0 12 * * *"});
     server
         .api()
@@ -84,11 +96,9 @@ pub async fn pass_weeks(world: &mut World) {
         *count == Value::Integer(1)
     })
     .await;
-    let tombstone = await_listed(world, simulation, &expiring, |listed| {
-        listed.deleted_at_ms.is_some()
-    })
-    .await;
-    world.model.drop(expiring.id, tombstone);
+    let is_dropped = |listed: Option<&admin::Database>| listed.is_some_and(|it| it.deleted_at_ms.is_some());
+    let tombstone = await_listed(world, simulation, &expiring, is_dropped).await;
+    world.model.drop(expiring.id, tombstone.expect("it is listed"));
 
     for _ in 0..world.rng.random_range(0..5) {
         world.aim_writers(|_| true).await;
@@ -108,8 +118,8 @@ async fn await_listed(
     world: &mut World,
     simulation: &Simulation,
     database: &Database,
-    wanted: impl Fn(&admin::Database) -> bool,
-) -> admin::Database {
+    wanted: impl Fn(Option<&admin::Database>) -> bool,
+) -> Option<admin::Database> {
     for _ in 0..PATIENCE {
         let listed = world
             .server_of(database)
@@ -117,10 +127,8 @@ async fn await_listed(
             .all_databases(true)
             .await
             .expect("a listing");
-        if let Some(found) = listed
-            .into_iter()
-            .find(|listed| listed.id == database.id && wanted(listed))
-        {
+        let found = listed.into_iter().find(|listed| listed.id == database.id);
+        if wanted(found.as_ref()) {
             return found;
         }
         skip(world, simulation, MINUTE).await;
@@ -142,11 +150,13 @@ async fn await_purges(world: &mut World, simulation: &Simulation) {
         if due_ms > now_ms() {
             skip(world, simulation, Duration::from_millis(due_ms - now_ms())).await;
         }
-        let purged = await_listed(world, simulation, &database, |listed| {
-            listed.purged_at_ms.is_some()
-        })
-        .await;
-        assert!(purged.purged_at_ms >= Some(due_ms), "{database} was purged early");
+        let is_purged = |listed: Option<&admin::Database>| match listed {
+            Some(listed) => listed.purged_at_ms.is_some(),
+            None => due_ms + LISTED_MS <= now_ms(),
+        };
+        if let Some(purged) = await_listed(world, simulation, &database, is_purged).await {
+            assert!(purged.purged_at_ms >= Some(due_ms), "{database} was purged early");
+        }
         world.model.get_mut(database.id).state = State::Purged;
     }
     let earliest_ms = now_ms() + margin_ms - RETENTION_MS;
