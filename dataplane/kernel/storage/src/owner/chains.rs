@@ -29,8 +29,24 @@ impl Chains {
     /// Claims the name and the first epoch of a new database concurrently; see [`crate::owner`]. It may be
     /// repeated with the same id and operation until its outcome is known.
     pub async fn create(&self, name: &DatabaseName, first: &Owner) -> Result<Created, Error> {
+        self.create_or_name(name, first, None).await
+    }
+
+    /// The same, but claims only the name if the outcome of claiming the epoch is `known`.
+    pub async fn create_or_name(
+        &self,
+        name: &DatabaseName,
+        first: &Owner,
+        known: Option<&Claim>,
+    ) -> Result<Created, Error> {
         let named = self.claim_name_at(name, first.database, first.operation);
-        let ((name, number), owner) = tokio::try_join!(named, self.claim(first))?;
+        let claimed = async {
+            match known {
+                Some(claim) => Ok(claim.clone()),
+                None => self.claim(first).await,
+            }
+        };
+        let ((name, number), owner) = tokio::try_join!(named, claimed)?;
         let is_reused = number > 1;
         Ok(Created {
             name,

@@ -36,6 +36,13 @@ const RESERVED: &[&str] = &[
     "listen",
 ];
 
+/// The pages of a new database.
+pub(in crate::node) struct Imported {
+    pub entry: entry::Import,
+    /// The outcome of claiming its first epoch, if that has just been done and its id is not spent.
+    pub claimed: Option<Claim>,
+}
+
 impl Hosted {
     /// Creates a database. With the same `operation` it may be repeated until its outcome is known.
     /// `imported` has the pages of the operation's database, if it is not to be empty.
@@ -45,7 +52,7 @@ impl Hosted {
         (limits, controls): (Limits, &Controls),
         operation: Option<Uuid>,
         of_node: &[Arc<Hosted>],
-        imported: Option<&entry::Import>,
+        imported: Option<&Imported>,
     ) -> Result<DatabaseInfo, LifecycleError> {
         let name = usable_name(name)?;
         self.check_takes_changes()?;
@@ -62,7 +69,8 @@ impl Hosted {
         }
         self.check_takes_database()?;
         self.check_controls(controls)?;
-        if operation.is_some() && self.is_spent(&name, id, of_node).await? {
+        let claimed = imported.and_then(|imported| imported.claimed.as_ref());
+        if operation.is_some() && claimed.is_none() && self.is_spent(&name, id, of_node).await? {
             return Err(LifecycleError::NotFound(name.to_string()));
         }
         if self.group.catalog.get(id).is_some_and(|made| made.has_left()) {
@@ -72,7 +80,7 @@ impl Hosted {
         let (is_keyed, operation) = (operation.is_some(), operation.unwrap_or_else(Uuid::new_v4));
         let first = self.first_owner(id, operation);
         fail::fail_point!("lifecycle::before_claim");
-        let mut created = self.chains.create(&name, &first).await?;
+        let mut created = self.chains.create_or_name(&name, &first, claimed).await?;
         if let NameClaim::Taken(holder) = created.name
             && let Some(dropped) = self
                 .group
@@ -122,7 +130,7 @@ impl Hosted {
                 ..entry::Create::default()
             },
         };
-        let imported = imported.filter(|_| !is_others);
+        let imported = imported.filter(|_| !is_others).map(|imported| &imported.entry);
         let mut keys = imported.and_then(|import| import.token_keys.clone());
         if created.is_reused {
             keys = self.with_revocations(keys, &name, of_node).await?;
@@ -196,7 +204,7 @@ impl Hosted {
     /// `no_group_of_a_node_takes_an_id_that_another_has_had`.
     /// LIMIT: for groups on other nodes, only the most recent databases of the name are checked. Each costs
     /// two requests, and a name that every test run uses has thousands.
-    async fn is_spent(
+    pub(super) async fn is_spent(
         &self,
         name: &DatabaseName,
         id: DatabaseId,

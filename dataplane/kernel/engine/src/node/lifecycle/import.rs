@@ -15,6 +15,7 @@
 //! deletes the base. Tested by `an_import_that_a_crash_ends_leaves_nothing`.
 
 use super::LifecycleError;
+use super::create::Imported;
 use super::create::usable_name;
 use crate::database::Content;
 use crate::node::{Hosted, Node};
@@ -181,8 +182,10 @@ impl Node {
         let operation = Uuid::from_bytes(*import.id.as_bytes());
         let first = hosted.first_owner(import.id, operation);
         let claim = async { Ok(hosted.chains.claim(&first).await?) };
-        let begin = async { Ok(tokio::try_join!(claim, hosted.create_key(import.id))?) };
-        let (_, images) = tokio::try_join!(begin, hosted.small_content(&import.content))?;
+        let groups = self.hosted();
+        let is_spent = hosted.is_spent(&import.name, import.id, &groups);
+        let begin = async { Ok(tokio::try_join!(claim, is_spent, hosted.create_key(import.id))?) };
+        let ((claim, is_spent, ()), images) = tokio::try_join!(begin, hosted.small_content(&import.content))?;
         let (pages, extent) = (&hosted.group.pages, import.content.extent());
         let header = imported_header(import.id, extent);
         let mut checkpoint = Bytes::new();
@@ -208,6 +211,8 @@ impl Node {
             closed?;
         }
         fail::fail_point!("import::after_store");
+        // Writing a base can take long, so the create then looks again.
+        let claimed = (checkpoint.is_empty() && !is_spent).then_some(claim);
         let entry = entry::Import {
             create: entry::Create::default(),
             marker: marker.version,
@@ -218,14 +223,14 @@ impl Node {
             token_keys: import.token_keys.clone(),
             commit,
         };
-        let (name, groups) = (import.name.as_str(), self.hosted());
+        let name = import.name.as_str();
         hosted
             .create(
                 name,
                 (import.limits, &import.controls),
                 Some(operation),
                 &groups,
-                Some(&entry),
+                Some(&Imported { entry, claimed }),
             )
             .await?;
         Ok(())
