@@ -99,6 +99,74 @@ async fn a_transaction_outlives_its_coordinator() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_transaction_within_a_group_needs_no_store_and_outlives_its_coordinator() {
+    let root = Root::new().await;
+    let mut site = root.site("a").await;
+    open_account(&site, "x", "a").await;
+    open_account(&site, "y", "a").await;
+    let api = Api::at(site.url(), None);
+    site.store.fail_those_with(Some("/"));
+    for id in ["t0", "t1", "t2"] {
+        api.ok("POST /v1/transaction", transaction(id, "x", "y", 7)).await;
+    }
+    let refused = transaction("t3", "y", "x", 5000);
+    api.refused("POST /v1/transaction", refused, Code::UnexpectedChanges)
+        .await;
+    site.store.fail_those_with(None);
+    assert_eq!(root.files("transactions").len(), 0);
+    let version = site.database("y").await.version;
+
+    site.restart_to_die_at("transaction::commit_jointly").await;
+    let lost = api
+        .send("POST /v1/transaction", transaction("t4", "x", "y", 1))
+        .await;
+    lost.expect_err("the server dies");
+    site.nodes[0].exited().await;
+    site.start().await;
+    let mut large = transaction("t5", "x", "y", 2);
+    let filler = json!("INSERT INTO entry VALUES (zeroblob(500000), 0)");
+    large["databases"][0]["statements"]
+        .as_array_mut()
+        .expect("a list")
+        .push(filler);
+    eventually("a large one commits", async || {
+        api.send("POST /v1/transaction", &large).await
+    })
+    .await;
+    for (database, balance) in [("x", 977), ("y", 1023), (&format!("y@v{version}"), 1021)] {
+        assert_eq!(integer(&site, database, BALANCE).await, balance, "{database}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_transaction_within_a_group_is_not_split_by_a_flush() {
+    let root = Root::new().await;
+    let settings = "materialize: {age_seconds: 1, pack_bytes: 0}\n";
+    let site = root.site_with("a", 1, settings, None).await;
+    open_account(&site, "x", "a").await;
+    open_account(&site, "y", "a").await;
+    site.materialized().await;
+    site.archived().await;
+    let bases = || {
+        root.files("db")
+            .into_iter()
+            .filter(|file| file.extension().is_some_and(|it| it == "sst"))
+    };
+    let before = Vec::from_iter(bases());
+
+    site.store.fail_those_with(Some("/archive/"));
+    let api = Api::at(site.url(), None);
+    api.ok("POST /v1/transaction", transaction("t", "x", "y", 7))
+        .await;
+    // A flush that the archive has not checked begins after five seconds at the latest.
+    tokio::time::sleep(std::time::Duration::from_secs(8)).await;
+    assert!(bases().all(|table| before.contains(&table)));
+    site.store.fail_those_with(None);
+    site.materialized().await;
+    assert!(bases().any(|table| !before.contains(&table)));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_saga_waits_for_a_database_and_compensates_after_a_failure() {
     let root = Root::new().await;
     let (mut a, b) = tokio::join!(member(&root, "a", "off", ""), member(&root, "b", "off", ""));

@@ -121,7 +121,7 @@ async fn a_create_from_a_template_costs_few_requests() {
     site.db("create app --template template").await.expect("created");
     let mut requests = site.store.take_requests();
     requests.retain(|request| !request.contains("/archive/") && !request.contains("/packs/"));
-    assert!(requests.len() <= 8, "{requests:#?}");
+    assert!(requests.len() <= 5, "{requests:#?}");
     site.owns("app", 30).await;
 }
 
@@ -216,4 +216,77 @@ async fn a_branch_is_read_at_the_time_of_its_first_base() {
     tokio::time::sleep(std::time::Duration::from_millis(5)).await;
     site.insert("copy", 1).await;
     assert_eq!(digest(&site, &format!("copy@{time_ms}")).await, rows);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_recovery_from_a_damaged_archive_uses_newer_images_and_bases() {
+    let root = Root::new().await;
+    let mut site = root.site_with("us", 1, SMALL, None).await;
+    let log = || {
+        let mut objects = root.files("archive");
+        objects.retain(|object| !object.to_string_lossy().contains("snapshot"));
+        objects
+    };
+    for database in ["small", "grown"] {
+        site.create(database, 10).await;
+    }
+    site.materialized().await;
+    site.archived().await;
+    let sound = log();
+    site.insert("small", 10).await;
+    site.archived().await;
+    let damaged = log().into_iter().filter(|object| !sound.contains(object)).min();
+    site.insert("small", 10).await;
+    site.insert("grown", 1000).await;
+    site.materialized().await;
+    site.archived().await;
+    site.destroy();
+    std::fs::write(damaged.expect("a new object"), "damaged").expect("written");
+
+    let mut recover = site.nodes[0].command("recover");
+    recover.arg("--group-is-lost");
+    output(recover).await.expect("recovered");
+    site.start().await;
+    let packs = format!("orion_packs {}\n", root.files("packs").len());
+    assert!(
+        site.admin()
+            .text("/metrics")
+            .await
+            .expect("read")
+            .contains(&packs),
+        "{packs}"
+    );
+    site.owns("small", 30).await;
+    site.owns("grown", 1010).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_does_not_download_the_writes_of_a_busy_neighbour() {
+    let root = Root::new().await;
+    let site = root.site("us").await;
+    for database in ["app", "busy"] {
+        site.create(database, 1).await;
+    }
+    for _ in 0..4 {
+        site.insert("busy", 5000).await;
+        site.insert("app", 1).await;
+        site.archived().await;
+    }
+    let (rows, version) = (digest(&site, "app").await, site.database("app").await.version);
+    site.insert("app", 1).await;
+    // A restore that read all of these objects would find them damaged.
+    let mut damaged = 0;
+    for object in root.files("archive") {
+        let mut bytes = std::fs::read(&object).expect("read");
+        if bytes.len() > 1 << 20 {
+            let middle = bytes.len() / 2;
+            bytes[middle] ^= 1;
+            std::fs::write(&object, bytes).expect("written");
+            damaged += 1;
+        }
+    }
+    assert_eq!(damaged, 4);
+    assert_eq!(digest(&site, &format!("app@v{version}")).await, rows);
+    let of_neighbour = site.sql("busy@v5", DIGEST).await;
+    assert!(of_neighbour.is_err(), "{of_neighbour:?}");
 }

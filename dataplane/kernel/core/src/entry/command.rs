@@ -151,6 +151,11 @@ impl Command {
             _ => std::slice::from_ref(self),
         }
     }
+
+    /// Whether this has no effect in an entry of `term`. See [`Batch::joint_term`].
+    pub fn is_void_in(&self, term: u64) -> bool {
+        matches!(&self.kind, Some(Kind::Batch(batch)) if batch.joint_term.is_some_and(|own| own != term))
+    }
 }
 
 /// See [`Kind::Batch`].
@@ -159,6 +164,10 @@ pub struct Batch {
     /// The commands, in order. None is a batch.
     #[prost(message, repeated, tag = "1")]
     pub commands: Vec<Command>,
+    /// Set if the commands are the commits of one transaction. They are refused as a whole in an entry of
+    /// another Raft term.
+    #[prost(uint64, optional, tag = "2")]
+    pub joint_term: Option<u64>,
 }
 
 /// See [`Kind::BasesDeleted`].

@@ -145,13 +145,13 @@ impl Proposal {
         }
     }
 
-    /// Several commands as one entry.
-    pub fn batch(commands: impl IntoIterator<Item = (Kind, Images)>) -> Proposal {
+    /// Several commands as one entry. See [`Batch::joint_term`].
+    pub fn batch(commands: impl IntoIterator<Item = (Kind, Images)>, joint_term: Option<u64>) -> Proposal {
         let command = |(kind, images)| (Command { kind: Some(kind) }, images);
         let (commands, images): (Vec<_>, Vec<_>) = commands.into_iter().map(command).unzip();
         Proposal {
             batch_images: Some(images.into()),
-            ..Proposal::new(Kind::Batch(Batch { commands }))
+            ..Proposal::new(Kind::Batch(Batch { commands, joint_term }))
         }
     }
 

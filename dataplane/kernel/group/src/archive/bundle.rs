@@ -20,6 +20,7 @@ use super::Error;
 use super::object::{self, ArchiveId, Object};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use object_store::path::Path;
+use std::ops::Range;
 use xxhash_rust::xxh3::xxh3_64;
 
 const MAGIC: &[u8; 8] = b"ORIONBND";
@@ -93,6 +94,22 @@ pub(super) fn decode(path: &Path, bundle: &Bytes) -> Result<Vec<(u64, Bytes)>, E
     Ok(objects)
 }
 
+/// The first index and the place of each object in a bundle of `bytes`, from its beginning alone. Returns
+/// `None` if `head` does not have the whole index.
+pub(super) fn places(mut head: Bytes, bytes: u64) -> Option<Vec<(u64, Range<u64>)>> {
+    let mut header = (head.len() >= HEADER).then(|| head.split_to(HEADER))?;
+    let is_known = header.split_to(8) == MAGIC[..] && header.get_u32_le() == FORMAT;
+    let count =
+        Some(header.get_u32_le() as usize).filter(|count| is_known && head.len() / INDEX >= *count)?;
+    let mut end = (HEADER + count * INDEX) as u64;
+    let places = Vec::from_iter((0..count).map(|_| {
+        let (first, start) = (head.get_u64_le(), end);
+        end += u64::from(head.get_u32_le());
+        (first, start..end)
+    }));
+    (end + TRAILER as u64 == bytes).then_some(places)
+}
+
 #[cfg(test)]
 mod tests {
     use super::super::object::tests::archive_id;
@@ -117,6 +134,12 @@ mod tests {
         );
         let whole = encode(&archive_id(), &objects, 9).expect("intact");
         assert_eq!(decode(&path, &whole).expect("intact"), objects);
+        let found = places(whole.slice(..60), whole.len() as u64).expect("the index");
+        let content = |(first, place): (u64, Range<u64>)| {
+            (first, whole.slice(place.start as usize..place.end as usize))
+        };
+        assert_eq!(Vec::from_iter(found.into_iter().map(content)), objects);
+        assert_eq!(places(whole.slice(..40), whole.len() as u64), None);
         for bit in 0..whole.len() * 8 {
             let mut damaged = whole.to_vec();
             damaged[bit / 8] ^= 1 << (bit % 8);

@@ -40,6 +40,7 @@
 
 mod bundle;
 mod chain;
+mod excerpt;
 pub mod history;
 mod maintenance;
 mod moves;
@@ -48,6 +49,7 @@ mod recover;
 mod replayed;
 pub mod retained;
 mod retention;
+mod salvage;
 mod seal;
 mod snapshots;
 mod snapshotter;

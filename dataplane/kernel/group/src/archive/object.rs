@@ -26,7 +26,7 @@ use object_store::path::Path;
 use openraft::EntryPayload;
 use openraft::entry::RaftEntry;
 use orion_api::{DatabaseId, Epoch, GroupName, Version};
-use orion_core::entry::Kind;
+use orion_core::entry::{Kind, Proposal};
 use orion_raft::log::{self, LogIdMessage};
 use orion_raft::raft::{Entry, LogId};
 use orion_storage::owner::Incarnation;
@@ -137,6 +137,9 @@ struct Footer {
     /// The 16-byte operation id in a seal. Empty in any other object.
     #[prost(bytes = "bytes", tag = "7")]
     sealed_by: Bytes,
+    /// The XXH3-64 of this message without this field, for a reader of single blocks. Earlier releases omit it.
+    #[prost(fixed64, optional, tag = "8")]
+    sum: Option<u64>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -171,15 +174,16 @@ pub fn encode(archive_id: &ArchiveId, entries: &[Entry], complete_until_ms: u64)
     begin(&mut out);
     let write = |(database, part): (_, Part<'_>)| part.write(database, &mut out);
     let blocks = parts.into_iter().map(write).collect();
-    let footer = Footer {
+    let mut footer = Footer {
         group: archive_id.group.to_string(),
         incarnation: archive_id.incarnation.0,
         first_index: entries.first().map_or(0, RaftEntry::index),
         last: entries.last().map(|last| last.log_id().into()),
         complete_until_ms,
         blocks,
-        sealed_by: Bytes::new(),
+        ..Footer::default()
     };
+    footer.sum = Some(xxh3_64(&footer.encode_to_vec()));
     end(out, &footer)
 }
 
@@ -244,6 +248,54 @@ pub(crate) fn decode(archive_id: &ArchiveId, first: u64, object: &Bytes) -> Resu
         complete_until_ms: footer.complete_until_ms,
         blocks,
     }))
+}
+
+/// The verified footer of an object, of which only the end was read.
+pub(super) struct Index(Footer);
+
+impl Index {
+    /// Returns `None` unless `tail` ends with a sound footer that has its own checksum.
+    pub(super) fn read(archive_id: &ArchiveId, first: u64, tail: &Bytes) -> Option<Index> {
+        let body = tail.len().checked_sub(TRAILER)?;
+        let length = u32::from_le_bytes(tail[body..body + 4].try_into().ok()?) as usize;
+        let mut footer = Footer::decode(tail.slice(body.checked_sub(length)?..body)).ok()?;
+        let is_sound = footer.sum.take() == Some(xxh3_64(&footer.encode_to_vec()));
+        let is_meant = (&*footer.group, footer.incarnation, footer.first_index)
+            == (archive_id.group.as_str(), archive_id.incarnation.0, first);
+        (is_sound && is_meant).then_some(Index(footer))
+    }
+
+    pub(super) fn blocks(&self) -> Option<Vec<Block>> {
+        self.0.blocks.iter().map(known).collect()
+    }
+
+    /// The entries in some blocks, each given with its position in [`Index::blocks`]. A heartbeat stands in for
+    /// the object's last entry if that is in another block.
+    pub(super) fn entries(&self, read: Vec<(usize, Bytes)>) -> Option<Entries> {
+        let (mut entries, mut blocks) = (Vec::new(), Vec::new());
+        for (position, bytes) in read {
+            let block = self
+                .0
+                .blocks
+                .get(position)
+                .filter(|it| it.sum == xxh3_64(&bytes))?;
+            read_block(bytes, &mut entries).ok()?;
+            blocks.push(known(block)?);
+        }
+        entries.sort_by_key(RaftEntry::index);
+        let last = LogId::from(self.0.last?);
+        if entries.last().map(RaftEntry::log_id) != Some(last) {
+            entries.push(Entry::new(
+                last,
+                EntryPayload::Normal(Proposal::new(Kind::Heartbeat(()))),
+            ));
+        }
+        Some(Entries {
+            entries,
+            complete_until_ms: self.0.complete_until_ms,
+            blocks,
+        })
+    }
 }
 
 /// Returns the database that an entry belongs to and, for a commit, the epoch and version that it creates.

@@ -35,7 +35,7 @@
 use super::chain::Chain;
 use super::object::ArchiveId;
 use super::replayed::{self, End, Replayed};
-use super::{Error, Lost, moves, snapshots};
+use super::{Error, Lost, moves, salvage, snapshots};
 use crate::group::{Database, State};
 use crate::materialize;
 use futures::future::OptionFuture;
@@ -128,7 +128,9 @@ impl Recovery {
     async fn replay(&self, incarnation: Incarnation, upto: u64) -> Result<Replayed, Error> {
         // Cached pages would keep `read_what_is_needed` from noticing that a base has lost them.
         let pages = Arc::new(self.pages.without_cache());
-        let replayed = replayed::replay(&self.chain(incarnation), pages, &self.dir, upto).await?;
+        let chain = self.chain(incarnation);
+        let mut replayed = replayed::replay(&chain, pages, &self.dir, upto).await?;
+        salvage::after_defect(&chain, &mut replayed).await?;
         moves::attach_claimed(&self.chains, (&self.group, incarnation), &replayed).await?;
         Ok(replayed)
     }
@@ -332,15 +334,16 @@ impl Recovery {
     ) -> Result<(Vec<Checkpoint>, Vec<Lost>), Error> {
         let mut active = replayed.state.databases();
         active.retain(|database| database.is_owned());
-        self.choose_for(active).await
+        self.choose_for(replayed, active).await
     }
 
     /// Like [`Recovery::choose_all`], for some of the databases.
     pub(super) async fn choose_for(
         &self,
+        replayed: &Replayed,
         active: Vec<Arc<Database>>,
     ) -> Result<(Vec<Checkpoint>, Vec<Lost>), Error> {
-        let choose = |database: Arc<Database>| async move { self.choose(&database).await };
+        let choose = |database: Arc<Database>| async move { self.choose(replayed, &database).await };
         let choices = for_each("checking their pages", active, choose).await?;
         let (mut checkpoints, mut lost) = (Vec::new(), Vec::new());
         for choice in choices {
@@ -365,7 +368,7 @@ impl Recovery {
     }
 
     /// Chooses the checkpoint that a database's next epoch starts from.
-    async fn choose(&self, database: &Database) -> Result<Choice, Error> {
+    async fn choose(&self, replayed: &Replayed, database: &Database) -> Result<Choice, Error> {
         match self.chains.current(database.id).await? {
             // The database was dropped or moved after the archive's end, so it gets no epoch in this group.
             Some(owner) if owner.is_dropped() || owner.group != self.group => return Ok(Choice::Nothing),
@@ -377,7 +380,44 @@ impl Recovery {
             Some(_) => {}
         }
         let check = || self.find_base(database);
-        until_confirmed(check, |choice| matches!(choice, Ok(Choice::Lost(_)))).await
+        let choice = until_confirmed(check, |choice| matches!(choice, Ok(Choice::Lost(_)))).await?;
+        let reached = match &choice {
+            Choice::From(from) => from.version,
+            Choice::Nothing | Choice::Lost(_) => Version(0),
+        };
+        let snapshot = database.published.load_full();
+        for named in replayed.salvaged.get(&database.id).into_iter().flatten().rev() {
+            match self
+                .newest_with(named, &snapshot, reached.max(snapshot.version))
+                .await
+            {
+                Ok(Some(from)) => return Ok(Choice::From(from)),
+                Err(error) if !error.is_loss() => return Err(error),
+                Ok(None) | Err(_) => {}
+            }
+        }
+        Ok(choice)
+    }
+
+    /// The image `named`, or the newest checkpoint of its base, if that is readable and newer than `reached`.
+    async fn newest_with(
+        &self,
+        named: &Checkpoint,
+        snapshot: &Arc<Snapshot>,
+        reached: Version,
+    ) -> Result<Option<Checkpoint>, Error> {
+        let there = match named.is_packed() {
+            true => vec![*named],
+            false => self.bases().checkpoints(named.database, named.epoch).await?,
+        };
+        let newest = there.into_iter().max_by_key(|checkpoint| checkpoint.version);
+        match newest.filter(|checkpoint| checkpoint.version > reached) {
+            Some(from) => self
+                .read_what_is_needed(snapshot, from)
+                .await
+                .map(|()| Some(from)),
+            None => Ok(None),
+        }
     }
 
     /// Whether a database without an owner chain was purged. A drop releases the name long before the purge,
@@ -449,7 +489,7 @@ impl Recovery {
             let mut is_lost = plan.dropped.contains(&database.id);
             async move {
                 if plan.on_demand && database.is_owned() {
-                    match self.start_on_demand(&database, plan).await? {
+                    match self.start_on_demand(replayed, &database, plan).await? {
                         Ok(start) => from = start,
                         Err(lost) if self.may_drop.contains(&lost.name) => is_lost = true,
                         Err(lost) => return Err(Error::BasesLost(vec![lost])),
@@ -493,6 +533,7 @@ impl Recovery {
     /// ask fixes it, so all attempts write the same pages. The inner error says that its pages are lost.
     pub(super) async fn start_on_demand(
         &self,
+        replayed: &Replayed,
         database: &Database,
         plan: &Plan,
     ) -> Result<Result<Option<Checkpoint>, Lost>, Error> {
@@ -500,7 +541,7 @@ impl Recovery {
         if let Some(start) = mailbox.start().await? {
             return Ok(Ok(start));
         }
-        let start = match self.choose(database).await? {
+        let start = match self.choose(replayed, database).await? {
             Choice::Lost(lost) => return Ok(Err(lost)),
             Choice::From(checkpoint) => Some(checkpoint),
             Choice::Nothing => None,
@@ -630,7 +671,8 @@ impl Recovery {
         ));
         let snapshot = self.at_checkpoint(&database.published.load_full(), from).await?;
         // A packed database keeps its image and its overlay, if the packs stay with this group.
-        let stored = match from.filter(|image| image.is_packed() && plan.adopter.is_none()) {
+        let is_named = from.as_ref() == database.published.load().checkpoint.as_deref();
+        let stored = match from.filter(|image| image.is_packed() && is_named && plan.adopter.is_none()) {
             Some(image) => Some(image),
             None => self.store_in(epoch, &snapshot, from).await?,
         };

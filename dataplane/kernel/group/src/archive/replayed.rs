@@ -10,6 +10,7 @@ use futures::{StreamExt, stream};
 use openraft::entry::RaftEntry;
 use orion_api::DatabaseId;
 use orion_core::error_chain;
+use orion_storage::base::Checkpoint;
 use orion_storage::overlay::Pages;
 use orion_storage::owner::Chains;
 use std::collections::HashMap;
@@ -32,6 +33,8 @@ pub struct Replayed {
     pub snapshot: Option<Stored>,
     /// Why the replay ended.
     pub end: End,
+    /// The images and bases that later entries name, in their order. See [`salvage`](super::salvage).
+    pub(super) salvaged: HashMap<DatabaseId, Vec<Checkpoint>>,
     /// Entries from this index on are not replayed.
     upto: u64,
 }
@@ -269,6 +272,7 @@ async fn begin(
                     next: newest.index + 1,
                     complete_until_ms: newest.taken_at_ms,
                     committed_ms: HashMap::new(),
+                    salvaged: HashMap::new(),
                     snapshot: Some(newest),
                     end: End::Newest,
                     upto: u64::MAX,
@@ -288,6 +292,7 @@ async fn begin(
         next: 0,
         complete_until_ms: 0,
         committed_ms: HashMap::new(),
+        salvaged: HashMap::new(),
         snapshot: None,
         end: End::Newest,
         upto: u64::MAX,

@@ -16,7 +16,7 @@
 
 use super::recover::{LARGE_AT_ONCE, must_reach};
 use super::replayed::{self, End, Replayed};
-use super::{Error, Recovery, Tail, moves, retained};
+use super::{Error, Recovery, Tail, moves, retained, salvage};
 use crate::group::{Database, Group, Pack, State};
 use crate::materialize;
 use futures::future::OptionFuture;
@@ -69,7 +69,10 @@ impl<'a> Takeover<'a> {
     /// Checks that a takeover could complete, without changing anything.
     pub async fn check(recovery: &Recovery, tail: &Tail) -> Result<(), Error> {
         recovery.must_be_archived(&tail.replayed)?;
-        recovery.choose_for(sample(&tail.replayed).0).await.map(drop)
+        recovery
+            .choose_for(&tail.replayed, sample(&tail.replayed).0)
+            .await
+            .map(drop)
     }
 
     /// Seals the archive of an incarnation that `taking` has ended, reads it to its end, and fixes the plan.
@@ -83,6 +86,7 @@ impl<'a> Takeover<'a> {
         let (old, group) = (taking.incarnation, &recovery.group);
         tail.chain.seal(taking.operation).await?;
         tail.audit().await?;
+        salvage::after_defect(&tail.chain, &mut tail.replayed).await?;
         moves::attach_claimed(&recovery.chains, (group, old), &tail.replayed).await?;
         moves::claim_adopted(&recovery.chains, (group, old), &tail.replayed).await?;
         let new = Incarnation(old.0 + 1);
@@ -197,7 +201,10 @@ impl<'a> Takeover<'a> {
         let published = database.published.load_full();
         let from = match database.state() {
             State::Released => published.checkpoint.as_deref().copied(),
-            _ if self.plan.on_demand => match recovery.start_on_demand(database, &self.plan).await? {
+            _ if self.plan.on_demand => match recovery
+                .start_on_demand(self.replayed, database, &self.plan)
+                .await?
+            {
                 Ok(start) => start,
                 Err(_) => return Ok(None),
             },

@@ -61,6 +61,16 @@ impl State {
     }
 }
 
+impl Outcome {
+    /// The outcomes of the `count` commands in an entry.
+    pub fn of_each(self, count: usize) -> Vec<Outcome> {
+        match self {
+            Outcome::Applied(Applied::Each(each)) => each.into_iter().map(Outcome::Applied).collect(),
+            outcome => vec![outcome; count],
+        }
+    }
+}
+
 impl Group {
     /// Like [`Group::propose_inline`], for a commit that may share its entry. `on_outcome` is called exactly
     /// once, perhaps before this returns.
@@ -112,7 +122,7 @@ impl Group {
         let command = |held: &Held| (Kind::Commit(held.commit.clone()), held.images.clone());
         let proposal = match &batch[..] {
             [only] => Proposal::with_images(Kind::Commit(only.commit.clone()), only.images.clone()),
-            several => Proposal::batch(several.iter().map(command)),
+            several => Proposal::batch(several.iter().map(command), None),
         };
         let (group, deferrals) = (Arc::clone(self), self.deferrals());
         // Raft drops a callback that it does not accept.
@@ -139,10 +149,8 @@ impl Group {
         deferrals: u64,
     ) {
         let outcomes = match outcome {
-            Ok(Outcome::Applied(Applied::Each(each))) => {
-                Vec::from_iter(each.into_iter().map(|applied| Ok(Outcome::Applied(applied))))
-            }
-            outcome => vec![outcome; batch.len()],
+            Ok(outcome) => Vec::from_iter(outcome.of_each(batch.len()).into_iter().map(Ok)),
+            Err(why) => vec![Err(why); batch.len()],
         };
         // A commit may have overtaken its predecessor while that was deferred. Alone it is retried in order.
         let may_be_early = batch.len() > 1 && self.deferrals() != deferrals;
@@ -168,7 +176,7 @@ impl Group {
         if commands.is_empty() {
             return Ok(Vec::new());
         }
-        let proposal = Proposal::batch(commands.into_iter().map(|kind| (kind, Weak::new())));
+        let proposal = Proposal::batch(commands.into_iter().map(|kind| (kind, Weak::new())), None);
         match self.outcome_of(None, proposal).await? {
             Outcome::Applied(Applied::Each(each)) => Ok(Vec::from_iter(
                 each.into_iter().map(|applied| written(Outcome::Applied(applied))),

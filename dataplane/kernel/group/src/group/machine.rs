@@ -199,6 +199,15 @@ impl Machine {
         let Some(Kind::Batch(batch)) = &proposal.command.kind else {
             return apply(&proposal.command, Some(&proposal.images));
         };
+        if self
+            .last
+            .is_some_and(|id| proposal.command.is_void_in(id.leader_id.term))
+        {
+            return Applied::Refused(Refused::Version);
+        }
+        if batch.joint_term.is_some() {
+            self.catalog.note_joint_commit(self.index());
+        }
         let images = proposal.batch_images.as_deref().unwrap_or_default();
         let each = batch.commands.iter().enumerate();
         let each = each.map(|(position, command)| apply(command, images.get(position)));

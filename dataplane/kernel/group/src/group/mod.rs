@@ -28,6 +28,7 @@ mod hand_over;
 mod handle;
 mod hung_disk;
 mod imports;
+mod joint;
 mod leadership;
 mod lease;
 mod levels;

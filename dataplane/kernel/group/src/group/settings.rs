@@ -83,6 +83,13 @@ impl Catalog {
         command(key::<T>(name), self.setting_version::<T>(name), value)
     }
 
+    /// Replaces a setting as an effect of the entry at `index`.
+    pub(crate) fn apply_setting<T: Setting>(&self, name: &str, value: &T, index: u64) {
+        if let Kind::SetObject(set) = self.setting_command(name, Some(value)) {
+            self.objects.set(&set, index);
+        }
+    }
+
     /// The group's placement settings, if they were ever changed.
     pub fn placement(&self) -> Option<GroupPlacement> {
         self.setting("")

@@ -130,12 +130,7 @@ async fn attempt(
         return Err(group::Error::NotLeader.into());
     }
     must_have_checkpoint(&snapshot, &base.writer)?;
-    // INVARIANT: no page from a history that differs from the archive's reaches a base. Tested by
-    // `the_copy_that_archives_later_writes_into_no_base`.
-    group.fencing.wait(group.applied_index().0).await;
-    if group.retired().is_some() {
-        return Err(group::Error::NotLeader.into());
-    }
+    group.wait_to_write_base().await?;
     // No record has expired at the time 0.
     let now_ms = group.pages.bases.clock().agreed_ms().unwrap_or(0);
     let checkpoint = store(&group.pages, &snapshot, &mut base.writer, now_ms).await?;

@@ -237,11 +237,7 @@ impl LargeCommit<'_> {
         let base = Bases::number_for_commit(database.epoch);
         attempt.marker = Some(group.mark_base(database.id, &database.name, Some(base)).await?);
         fail::fail_point!("large_commit::after_marker");
-        // As in a materialization, no page from a history that differs from the archive's reaches a base.
-        group.fencing.wait(group.applied_index().0).await;
-        if group.retired().is_some() {
-            return Err(group::Error::NotLeader.into());
-        }
+        group.wait_to_write_base().await?;
         let version = before.version.next();
         let (writer, under) = match &self.start {
             Start::Present => {

@@ -31,10 +31,7 @@ pub(super) async fn unpack(group: &Arc<Group>, database: &Database) -> Result<Ve
 
 async fn store_in(group: &Arc<Group>, database: &Database, base: Epoch) -> Result<Version, Error> {
     let (bases, snapshot) = (&group.pages.bases, database.published.load_full());
-    group.fencing.wait(group.applied_index().0).await;
-    if group.retired().is_some() {
-        return Err(group::Error::NotLeader.into());
-    }
+    group.wait_to_write_base().await?;
     if let Some(image) = &snapshot.checkpoint {
         bases.clone_at(image, base).await?;
     }

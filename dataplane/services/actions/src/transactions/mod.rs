@@ -8,6 +8,8 @@
 //!    participant that has waited too long proposes "abort". A lost coordinator therefore blocks nothing.
 //! 4. Each participant logs the outcome.
 //!
+//! If all databases are in one group, a *joint commit* in its log replaces steps 2 to 4, and the store is not used.
+//!
 //! INVARIANT: only the coordinator deletes a decision, after it has proposed its own and every archive has the
 //! outcome. `model` checks this and the other rules.
 
@@ -110,6 +112,11 @@ async fn handle(server: Arc<Server>, mut call: orion_web::Call) -> Reply {
     json(&ended.map_err(|error| Error::new(Code::CommitUnknown, error.to_string()))??)
 }
 
+fn unknown(why: &str) -> Error {
+    let message = format!("the transaction commits in all of its databases or in none: {why}");
+    Error::new(Code::CommitUnknown, message)
+}
+
 impl Server {
     async fn root_id(&self) -> Result<Uuid, Error> {
         let id = self.root_id.get_or_try_init(|| self.chains.root_id()).await;
@@ -128,35 +135,25 @@ struct Coordinator {
 
 impl Coordinator {
     async fn run(mut self, parts: Vec<Part>) -> Result<Committed, Error> {
-        let results = match self.collect_votes(parts).await {
-            Ok(results) => results,
-            Err(error) => {
-                // No other node proposes "commit", so this needs no decision in the store.
-                self.finish(Decision::Abort).await;
-                let code = if error.code == Code::CommitUnknown {
-                    Code::Unavailable
-                } else {
-                    error.code
-                };
-                return Err(Error::new(
-                    code,
-                    format!("the transaction was rolled back: {}", error.message),
-                ));
-            }
+        let prepared = match self.prepare(parts).await {
+            Ok(prepared) => prepared,
+            Err(error) => return Err(self.roll_back(error).await),
         };
+        let is_committed = self.commit_jointly(prepared.values()).await?;
+        let results = BTreeMap::from_iter(prepared.into_iter().map(|(name, it)| (name, it.results)));
+        if is_committed {
+            return Ok(Committed { results });
+        }
+        if let Err(error) = self.collect_votes().await {
+            return Err(self.roll_back(error).await);
+        }
         fail::fail_point!("transaction::decide");
         let decision = self
             .server
             .chains
             .decide(self.id, Decision::Commit)
             .await
-            .map_err(|error| {
-                let why = error_chain::text(&error);
-                Error::new(
-                    Code::CommitUnknown,
-                    format!("the transaction commits in all of its databases or in none: {why}"),
-                )
-            })?;
+            .map_err(|error| unknown(&error_chain::text(&error)))?;
         fail::fail_point!("transaction::finish");
         self.finish(decision).await;
         self.server.parts.tasks.clone().spawn(self.clean_up(decision));
@@ -169,8 +166,33 @@ impl Coordinator {
         }
     }
 
-    async fn collect_votes(&mut self, parts: Vec<Part>) -> Result<BTreeMap<String, Box<RawValue>>, Error> {
-        let (root, id, mut results) = (self.server.root_id().await?, self.id, BTreeMap::new());
+    /// No other node proposes "commit", so this needs no decision in the store.
+    async fn roll_back(&self, error: Error) -> Error {
+        self.finish(Decision::Abort).await;
+        let code = match error.code {
+            Code::CommitUnknown => Code::Unavailable,
+            code => code,
+        };
+        Error::new(
+            code,
+            format!("the transaction was rolled back: {}", error.message),
+        )
+    }
+
+    /// Returns the reply of each database, by its name.
+    async fn prepare(&mut self, parts: Vec<Part>) -> Result<BTreeMap<String, Prepared>, Error> {
+        // The databases of this node's own groups need no request to the store.
+        let node = self.server.node.upgrade().ok_or_else(Error::moving)?;
+        let is_here = |part: &Part| {
+            let found = node.groups.find(part.database.as_str());
+            found
+                .is_some_and(|(group, database)| database.is_active() && participant::commits_jointly(&group))
+        };
+        let root = match parts.iter().all(is_here) {
+            true => Uuid::nil(),
+            false => self.server.root_id().await?,
+        };
+        let (id, mut results) = (self.id, BTreeMap::new());
         for Part { database, statements } in parts {
             let session = |id| self.server.session(database.as_str(), id, self.token.as_deref());
             let prepare = Call::Transaction(Step::Prepare { id, root, statements });
@@ -180,10 +202,37 @@ impl Coordinator {
                 .push((session(known.map(|it| it.database)), known.map(|it| it.at)));
             let prepared =
                 prepared.map_err(|error| Error::new(error.code, format!("{database}: {}", error.message)))?;
-            results.insert(database.to_string(), prepared.results);
+            results.insert(database.to_string(), prepared);
         }
-        try_join_all(self.ask_all(|_| Step::Vote { id })).await?;
         Ok(results)
+    }
+
+    /// Returns whether the databases are in one group, which has committed the transaction.
+    async fn commit_jointly(&self, prepared: impl Iterator<Item = &Prepared>) -> Result<bool, Error> {
+        let (databases, groups): (Vec<_>, Vec<_>) = prepared.map(|it| (it.database, &it.group)).unzip();
+        if groups.iter().any(|group| group.is_none() || *group != groups[0]) {
+            return Ok(false);
+        }
+        fail::fail_point!("transaction::commit_jointly");
+        let commit = Call::Transaction(Step::Commit {
+            id: self.id,
+            databases,
+        });
+        match self.server.ask(&self.participants[0].0, commit).await {
+            Ok(is_committed) => Ok(is_committed),
+            Err(error) => {
+                // The entry either precedes these rollbacks or is refused.
+                self.finish(Decision::Abort).await;
+                Err(unknown(&error.message))
+            }
+        }
+    }
+
+    async fn collect_votes(&self) -> Result<(), Error> {
+        let (id, root) = (self.id, Some(self.server.root_id().await?));
+        try_join_all(self.ask_all(|_| Step::Vote { id, root }))
+            .await
+            .map(drop)
     }
 
     fn ask_all(&self, step: impl Fn(Option<At>) -> Step) -> Vec<impl Future<Output = Result<(), Error>>> {

@@ -7,9 +7,10 @@ use crate::request::check_writes;
 use crate::rows::encode;
 use crate::statements::{self, Named, Statement};
 use crate::{Server, invalid};
-use orion_api::{Code, DatabaseId, Epoch, Version};
+use orion_api::{Code, DatabaseId, Epoch, GroupName, Version};
 use orion_core::entry;
 use orion_engine::database::{Access, Database};
+use orion_group::group::Group;
 use orion_group::group::copies::GrantRecord;
 use orion_session::{Authorized, Error, Job};
 use orion_storage::owner::Decision;
@@ -33,11 +34,19 @@ pub(crate) type At = (Epoch, Version);
 pub(crate) enum Step {
     Prepare {
         id: Uuid,
+        /// Nil if the vote will name it.
         root: Uuid,
         statements: Vec<Statement>,
     },
+    /// Commits in all `databases` by one log entry, and answers whether it has. Since level 7.
+    Commit {
+        id: Uuid,
+        databases: Vec<DatabaseId>,
+    },
     Vote {
         id: Uuid,
+        #[serde(default)]
+        root: Option<Uuid>,
     },
     Finish {
         id: Uuid,
@@ -55,6 +64,9 @@ pub(crate) enum Step {
 pub(super) struct Prepared<Results = Box<RawValue>> {
     pub database: DatabaseId,
     pub at: At,
+    /// The database's group, if that takes [`Step::Commit`].
+    #[serde(default)]
+    pub group: Option<GroupName>,
     pub results: Results,
 }
 
@@ -64,7 +76,7 @@ impl Step {
         let database = Arc::clone(request.database());
         match self {
             Step::Prepare { id, root, statements } => {
-                check_reaches_decisions(&database, server.root_id().await? == root)?;
+                check_reaches_decisions(&database, root.is_nil() || server.root_id().await? == root)?;
                 let job = Job::new("transactions: prepare", Access::Write, &[], move |transaction| {
                     let results = statements::run_all(transaction, &statements, &Named::new())?;
                     statements::check_result_size(transaction).map(|()| results)
@@ -73,10 +85,25 @@ impl Step {
                 return Ok(encode(&Prepared {
                     database: database.id(),
                     at: (called.seen.epoch, called.seen.version),
+                    group: commits_jointly(database.group()).then(|| database.group().name.clone()),
                     results: called.output,
                 }));
             }
-            Step::Vote { id } => {
+            Step::Commit { id, databases } => {
+                let group = database.group();
+                let open = |id: &DatabaseId| {
+                    Some(server.databases.open(Arc::clone(group), &group.catalog.get(*id)?))
+                };
+                let is_committed = match databases.iter().map(open).collect::<Option<Vec<_>>>() {
+                    Some(all) if commits_jointly(group) => Database::commit_jointly(&all, id).await?,
+                    _ => false,
+                };
+                return Ok(encode(&is_committed));
+            }
+            Step::Vote { id, root } => {
+                if let Some(root) = root {
+                    check_reaches_decisions(&database, server.root_id().await? == root)?;
+                }
                 if database
                     .entry()
                     .prepared()
@@ -106,6 +133,10 @@ impl Step {
         }
         Ok(encode(&()))
     }
+}
+
+pub(super) fn commits_jointly(group: &Group) -> bool {
+    group.catalog.format_level() >= entry::BATCH_FORMAT
 }
 
 /// Fails unless every later owner of the database will have its prepared part, and will read the same decision.

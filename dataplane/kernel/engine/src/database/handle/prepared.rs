@@ -3,6 +3,8 @@
 
 use super::{Database, deadline_passed, stopped};
 use crate::database::Error;
+use crate::database::queue::Queue;
+use futures::future::{OptionFuture, join_all};
 use orion_api::Code;
 use orion_core::durable;
 use orion_core::encryption::open_record;
@@ -75,6 +77,49 @@ impl Database {
         };
         let resolved = timeout(self.options.commit_deadline, resolve).await;
         resolved.unwrap_or_else(|_| Err(deadline_passed()))
+    }
+
+    /// Commits a transaction that these databases of one group have prepared, in one log entry. Returns false if
+    /// it has changed nothing, as for a large transaction. This node must lead.
+    pub async fn commit_jointly(databases: &[Arc<Database>], transaction: Uuid) -> Result<bool, Error> {
+        let mut databases = databases.to_vec();
+        databases.sort_by_key(|database| database.id());
+        databases.dedup_by_key(|database| database.id());
+        let mut parts = Vec::new();
+        for database in &databases {
+            let prepared = database
+                .entry
+                .prepared()
+                .filter(|it| it.transaction() == transaction);
+            let pages = async {
+                database.check_served()?;
+                database.queue.prepare_key().await?;
+                database.prepared_pages().await
+            };
+            let (Some(prepared), Ok(pages)) = (prepared, pages.await) else {
+                return Ok(false);
+            };
+            parts.push((&database.queue, prepared, pages));
+        }
+        let Some(outcomes) = Queue::commit_jointly(parts) else {
+            return Ok(false);
+        };
+        let applied = timeout(databases[0].options.commit_deadline, join_all(outcomes)).await;
+        let mut versions = Vec::new();
+        for outcome in applied.map_err(|_| deadline_passed())? {
+            match outcome.map_err(|_| stopped())? {
+                Ok(position) => versions.push(Some(position.version)),
+                Err(error) if error.code == Code::CommitUnknown => return Err(error),
+                Err(_) => versions.push(None),
+            }
+        }
+        // A part is refused alone only if its database has been erased meanwhile.
+        for (database, version) in databases.iter().zip(&versions) {
+            OptionFuture::from(version.map(|it| database.wait_until_durable(it)))
+                .await
+                .transpose()?;
+        }
+        Ok(versions.iter().any(Option::is_some))
     }
 
     async fn prepared_pages(&self) -> Result<PreparedPages, Error> {

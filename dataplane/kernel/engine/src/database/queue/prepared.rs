@@ -1,12 +1,15 @@
 //! The two commits of a [`Prepared`] transaction. No job gets the write lock between them.
 
 use super::Queue;
-use super::completion::not_applied;
+use super::completion::{not_applied, not_proposed, outcome_to_result};
+use super::entry::Load;
+use super::propose::{LIGHT, ProposalDraft};
 use crate::database::head::{Head, Mark};
 use crate::database::{Error, Position};
 use orion_api::Code;
 use orion_core::entry::{Prepared, PreparedPages};
-use orion_core::page::PageNo;
+use orion_core::page::{PageNo, PageSize};
+use orion_group::group::Outcome;
 use orion_sqlite::vfs::Batch;
 use std::sync::Arc;
 use std::time::Instant;
@@ -15,6 +18,9 @@ use uuid::Uuid;
 
 /// LIMIT: the pages of a prepared transaction, which are one record in one log entry.
 const BYTES_MAX: usize = 4 << 20;
+
+/// The outcome of the commit that resolves a transaction.
+type Resolution = oneshot::Receiver<Result<Position, Error>>;
 
 /// No transaction is prepared while this exists.
 struct Dropping<'a>(&'a Queue);
@@ -88,32 +94,96 @@ impl Queue {
         self: &Arc<Self>,
         prepared: Prepared,
         pages: Option<PreparedPages>,
-    ) -> Option<oneshot::Receiver<Result<Position, Error>>> {
-        let (sender, outcome) = oneshot::channel();
-        let added = {
+    ) -> Option<Resolution> {
+        let outcome = {
             let state = &mut *self.state.lock();
-            let head = &mut state.head;
-            self.rebase(head);
-            let is_there =
-                head.is_clean() && head.failed.is_none() && head.base.version.0 == prepared.version;
-            let extent = head.extent();
-            extent.page_size.filter(|_| is_there).map(|page_size| {
-                let (page_count, images) = pages.map_or((extent.page_count, Default::default()), |it| {
-                    (it.page_count, it.images)
-                });
-                let images = images
-                    .into_iter()
-                    .filter_map(|(no, image)| Some((PageNo::new(no)?, image)));
-                head.add_commit(Batch::new(page_count, page_size, images.collect()));
-                Prepared::resolution()
-                    .into_iter()
-                    .for_each(|record| head.remember(record));
-                head.pending_answers
-                    .push(Box::new(move |at| drop(sender.send(at))));
+            let page_size = self.page_size_at(&mut state.head, prepared);
+            let outcome = page_size.map(|size| add_resolution(&mut state.head, size, pages));
+            if outcome.is_some() {
                 state.first_pending.get_or_insert_with(Instant::now);
-            })
+            }
+            outcome
         };
         self.wake();
-        added.map(|()| outcome)
+        outcome
     }
+
+    /// The page size, if the head is exactly at the prepared version.
+    fn page_size_at(&self, head: &mut Head, prepared: Prepared) -> Option<PageSize> {
+        self.rebase(head);
+        let is_there = head.is_clean() && head.failed.is_none() && head.base.version.0 == prepared.version;
+        head.extent().page_size.filter(|_| is_there)
+    }
+
+    /// Proposes a joint commit for `parts`, which are distinct databases of one group in the order of their ids.
+    /// Returns the outcome of each, or `None` if nothing was proposed.
+    pub(in crate::database) fn commit_jointly(
+        parts: Vec<(&Arc<Queue>, Prepared, PreparedPages)>,
+    ) -> Option<Vec<Resolution>> {
+        let first = parts.first()?.0;
+        let (group, term) = (&first.group, first.group.serving_term()?);
+        let images = parts.iter().flat_map(|(.., pages)| pages.images.values());
+        if images.map(|image| image.len() as u64).sum::<u64>() > LIGHT.min(first.options.entry_bytes / 2) {
+            return None;
+        }
+        let queues = Vec::from_iter(parts.iter().map(|(queue, ..)| Arc::clone(queue)));
+        let mut states = Vec::from_iter(queues.iter().map(|queue| queue.state.lock()));
+        let mut sizes = Vec::new();
+        for ((queue, prepared, _), state) in parts.iter().zip(&mut states) {
+            let is_prepared = queue.database.is_active() && queue.database.prepared() == Some(*prepared);
+            sizes.push(
+                queue
+                    .page_size_at(&mut state.head, *prepared)
+                    .filter(|_| is_prepared)?,
+            );
+        }
+        // No job starts before the resolution is applied, so these proposals need no driver.
+        let (mut outcomes, mut drafts) = (Vec::new(), Vec::new());
+        for (((.., pages), state), size) in parts.into_iter().zip(&mut states).zip(sizes) {
+            outcomes.push(add_resolution(&mut state.head, size, Some(pages)));
+            let mut layer = state.head.pending.take().expect("a commit was just added");
+            layer.fill_gap(state.head.extent());
+            let (proposed, below) = state.head.propose_pending(layer);
+            drafts.push(ProposalDraft { proposed, below });
+        }
+        drop(states);
+
+        let (mut commits, mut flights) = (Vec::new(), Vec::new());
+        for (queue, draft) in queues.into_iter().zip(drafts) {
+            let Load { commit, images, .. } = queue.load(&draft);
+            let images = Arc::new(images);
+            commits.push((commit, Arc::downgrade(&images)));
+            flights.push((queue, draft.proposed.version, images));
+        }
+        let of_raft = flights.clone();
+        let on_outcome = move |outcome: Outcome| {
+            let each = outcome.of_each(of_raft.len());
+            for ((queue, version, _), outcome) in of_raft.into_iter().zip(each) {
+                queue.completed(version, outcome_to_result(&queue.group, outcome));
+            }
+        };
+        if let Err(why) = group.propose_joint(term, commits, on_outcome) {
+            for (queue, version, _) in flights {
+                queue.completed(version, Err(not_proposed(group, why)));
+            }
+        }
+        Some(outcomes)
+    }
+}
+
+fn add_resolution(head: &mut Head, page_size: PageSize, pages: Option<PreparedPages>) -> Resolution {
+    let (sender, outcome) = oneshot::channel();
+    let (page_count, images) = pages.map_or((head.extent().page_count, Default::default()), |it| {
+        (it.page_count, it.images)
+    });
+    let images = images
+        .into_iter()
+        .filter_map(|(no, image)| Some((PageNo::new(no)?, image)));
+    head.add_commit(Batch::new(page_count, page_size, images.collect()));
+    Prepared::resolution()
+        .into_iter()
+        .for_each(|record| head.remember(record));
+    head.pending_answers
+        .push(Box::new(move |at| drop(sender.send(at))));
+    outcome
 }

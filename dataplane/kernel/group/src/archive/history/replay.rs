@@ -7,11 +7,12 @@ use super::state::{Accepted, State};
 use super::{Error, Goal, History, Point, segment_of};
 use crate::archive;
 use crate::archive::chain::{self, Chain};
+use crate::archive::excerpt::Excerpt;
 use crate::archive::object::{Entries, Object};
 use futures::{StreamExt, stream};
 use openraft::EntryPayload;
 use openraft::entry::RaftEntry;
-use orion_api::{Epoch, Version};
+use orion_api::{DatabaseId, Epoch, Version};
 use orion_core::encryption::PrivateFile;
 use orion_core::entry::{Kind, Proposal, Record};
 use orion_core::{durable, error_chain};
@@ -349,17 +350,30 @@ impl Reconstruction<'_> {
             let (before, listed) = (run.anchor.next, chain.parts(0).await?);
             let parts = chain::overlapping(listed.clone(), before).into_iter();
             let parts = Vec::from_iter(parts.chain(chain::behind(listed, before)));
-            let fetch = |part: chain::Part| async move { (part.bytes, chain.read(part).await) };
+            let id = run.state.database();
+            let fetch = |part: chain::Part| async move {
+                let excerpt = match chain.excerpt(part, id).await {
+                    Some(excerpt) => Ok(excerpt),
+                    None => chain.read(part).await.map(|objects| Excerpt {
+                        objects: objects.unwrap_or_default(),
+                        skipped: Vec::new(),
+                    }),
+                };
+                (part, excerpt)
+            };
             let ahead = chain::prefetched(&parts);
             let mut fetched = stream::iter(parts).map(fetch).buffered(ahead);
             let mut found = None;
             while found.is_none()
-                && let Some((length, objects)) = fetched.next().await
+                && let Some((part, excerpt)) = fetched.next().await
             {
-                let objects = objects?.unwrap_or_default();
+                let Excerpt { mut objects, skipped } = excerpt?;
+                if skipped.into_iter().any(|other| run.has_met(other)) {
+                    objects = chain.read(part).await?.unwrap_or_default();
+                }
                 let applied = durable::run_blocking(move || (run.take(objects), run)).await?;
                 (found, run) = (applied.0?, applied.1);
-                bytes += length;
+                bytes += part.bytes;
                 (self.progress)(Step::Replayed(bytes));
             }
             if run.anchor.next > before {
@@ -389,6 +403,12 @@ impl Reconstruction<'_> {
 }
 
 impl<S: State> Run<S> {
+    /// Whether another database is in the replayed catalog, so that none of its entries may be left out.
+    fn has_met(&self, other: DatabaseId) -> bool {
+        let catalog = self.anchor.state.catalog();
+        catalog.maintained(other).is_some() || catalog.moves.arrival_of(other).is_some()
+    }
+
     /// Replays consecutive objects. The inner error says why the archive cannot be continued.
     fn take(&mut self, objects: Vec<chain::Found>) -> Result<Option<Result<Reached, String>>, Error> {
         for (first, object) in objects {
@@ -453,8 +473,9 @@ impl<S: State> Run<S> {
             Kind::Adopt(adopt) => adopt.database[..] != id.as_bytes()[..],
             _ => false,
         };
+        let is_void = proposal.command.is_void_in(entry.log_id().leader_id.term);
         for kind in proposal.command.each().iter().flat_map(|command| &command.kind) {
-            if !is_foreign(kind) {
+            if !is_void && !is_foreign(kind) {
                 let alone = Entry::new(entry.log_id(), EntryPayload::Normal(Proposal::new(kind.clone())));
                 if let Some(reached) = self.apply_command(&alone, archived_ms)? {
                     return Ok(Some(reached));

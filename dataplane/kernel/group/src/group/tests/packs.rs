@@ -84,7 +84,30 @@ async fn a_refused_command_affects_no_other_in_its_batch() {
         Applied::Done(None),
     ];
     assert_eq!(
-        member.apply(Kind::Batch(Batch { commands })),
+        member.apply(Kind::Batch(Batch {
+            commands,
+            joint_term: None
+        })),
         Applied::Each(expected)
+    );
+}
+
+#[tokio::test]
+async fn a_joint_commit_counts_only_in_its_own_term() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut member = Member::with_database(dir.path());
+    let commit = Kind::Commit(Commit::link(member.snapshot().chain, &member.body(1)).0);
+    let joint = |term| {
+        Kind::Batch(Batch {
+            commands: vec![Command {
+                kind: Some(commit.clone()),
+            }],
+            joint_term: Some(term),
+        })
+    };
+    assert_eq!(member.refused(joint(2)), Refused::Version);
+    assert_eq!(
+        member.apply(joint(1)),
+        Applied::Each(vec![Applied::Done(Some(Version(1)))])
     );
 }
