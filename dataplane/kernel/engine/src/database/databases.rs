@@ -21,7 +21,7 @@ use orion_sqlite::vfs::Table;
 use orion_sqlite::vfs::TempSpace;
 use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
@@ -37,6 +37,8 @@ pub struct Databases {
     tasks: TaskTracker,
     counters: Arc<Counters>,
     open: Mutex<HashMap<Key, Arc<Database>, foldhash::fast::RandomState>>,
+    /// Whether [`Databases::take_usage`] is in use, so that a database should stay open for its next call.
+    is_metered: AtomicBool,
     views: OnceLock<Arc<Database>>,
     /// The quotas of the requests for databases on other nodes.
     relayed: super::settings::Quotas,
@@ -56,6 +58,9 @@ enum Key {
 /// The idle time after which a database's readers or writer are closed while the node is near its limit on
 /// them.
 const IDLE_WHERE_SCARCE: Duration = Duration::from_secs(5);
+
+/// Above this many open databases, of about 6 KiB each, that idle time also closes a database.
+const OPEN_MANY: usize = 10_000;
 
 /// Open checkpoints stay this many times longer than connections, because reopening one takes several
 /// requests.
@@ -94,6 +99,7 @@ impl Databases {
             tasks,
             counters: Arc::new(counters),
             open: Mutex::default(),
+            is_metered: AtomicBool::new(false),
             views: OnceLock::new(),
             scoped_views: NodeViews::default(),
             past: PastViews::new(),
@@ -316,6 +322,7 @@ impl Databases {
 
     /// The requests and the CPU time of each database of a group since the last call, if it has had any.
     pub fn take_usage(&self, group: &Group) -> Vec<(DatabaseId, u64, Duration)> {
+        self.is_metered.store(true, Ordering::Relaxed);
         let open: Vec<Arc<Database>> = self.open.lock().values().map(Arc::clone).collect();
         let is_its = |it: &&Arc<Database>| {
             group
@@ -369,10 +376,14 @@ impl Databases {
             }
             let idle: Vec<Arc<Database>> = {
                 let mut open = self.open.lock();
+                let (are_many, is_metered) =
+                    (open.len() > OPEN_MANY, self.is_metered.load(Ordering::Relaxed));
                 // If the table holds the only reference, the database is unused, and the table's lock keeps
                 // it so.
                 open.extract_if(|_, database| {
-                    Arc::strong_count(database) == 1 && database.is_idle(idle_after)
+                    let goes_early = are_many && !(is_metered && database.queue.throttle.has_usage());
+                    Arc::strong_count(database) == 1
+                        && database.is_idle(if goes_early { short } else { idle_after })
                 })
                 .map(|(_, database)| database)
                 .collect()

@@ -120,6 +120,11 @@ impl Throttle {
         (requests, Duration::from_micros(micros))
     }
 
+    /// Whether a request was counted since [`Self::take_usage`].
+    pub(super) fn has_usage(&self) -> bool {
+        self.usage[0].load(Relaxed) > 0
+    }
+
     /// Counts a request that runs on this node.
     pub(super) fn note_request(&self) {
         self.usage[0].fetch_add(1, Relaxed);
