@@ -381,13 +381,12 @@ async fn a_missing_directory_is_unavailable_and_not_empty() {
 #[tokio::test]
 async fn a_put_that_is_refused_at_once_is_repeated_after_a_second() {
     let (store, directory) = directory();
-    let aside = tempfile::tempdir().expect("a folder");
-    store.put(&"first".into(), Bytes::new()).await.expect("written");
-    std::fs::rename(directory.path(), aside.path()).expect("moved");
-    let (path, content) = (Path::from("x"), Bytes::from_static(b"a"));
+    let obstacle = directory.path().join("folder");
+    std::fs::write(&obstacle, "").expect("written");
+    let (path, content) = (Path::from("folder/x"), Bytes::from_static(b"a"));
     let repair = async {
         tokio::time::sleep(rewrites::REWRITE_INTERVAL / 2).await;
-        std::fs::rename(aside.path(), directory.path()).expect("moved back");
+        std::fs::remove_file(obstacle).expect("removed");
     };
     let (put, ()) = tokio::join!(store.put(&path, content.clone()), repair);
     put.expect("written");

@@ -169,14 +169,14 @@ impl Coordinator {
     /// No other node proposes "commit", so this needs no decision in the store.
     async fn roll_back(&self, error: Error) -> Error {
         self.finish(Decision::Abort).await;
-        let code = match error.code {
-            Code::CommitUnknown => Code::Unavailable,
-            code => code,
+        let (code, why) = match error.code {
+            Code::CommitUnknown => (
+                Code::Unavailable,
+                "a leader or the log archive did not confirm its part; try again",
+            ),
+            code => (code, error.message.as_str()),
         };
-        Error::new(
-            code,
-            format!("the transaction was rolled back: {}", error.message),
-        )
+        Error::new(code, format!("the transaction was rolled back: {why}"))
     }
 
     /// Returns the reply of each database, by its name.
