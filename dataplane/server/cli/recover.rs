@@ -263,7 +263,9 @@ async fn recover(config: &Config, options: &Options) -> anyhow::Result<Report> {
     };
     if !options.group_is_lost {
         let replayed = recovery.inspect(newest).await?;
-        let lost = recovery.lost(&replayed).await?;
+        let mut lost = recovery.lost(&replayed).await?;
+        lost.extract_if(.., |lost| recovery.keeps(lost))
+            .for_each(|kept| kept.log_as_kept());
         let mut databases = replayed.state.databases();
         databases.retain(|database| lost.iter().all(|lost| lost.database != database.id));
         let mut report = report(&recovery, Some(&replayed), &databases, Some(newest.0), options).await?;

@@ -1,6 +1,6 @@
 //! Takeovers of groups that are large enough for their small databases to be adopted.
 
-use super::{SMALL, digest, restart_cold};
+use super::{SMALL, digest, lost_with_its_newest_pack, rebuild_what_was_lost, restart_cold};
 use crate::site::{Root, Site, eventually, output};
 use futures::{StreamExt, stream};
 use orion::owner::Cause;
@@ -108,4 +108,39 @@ async fn an_adopter_that_is_lost_before_its_owner_records_loses_nothing() {
         root.owners(id).await,
         [Cause::Created, Cause::Promoted, Cause::Recovered]
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_small_group_with_a_lost_pack_is_adopted() {
+    let root = Root::new().await;
+    let (_us, eu) = tokio::join!(
+        lost_with_its_newest_pack(&root),
+        root.site_with("eu", 1, SMALL, None)
+    );
+    eu.db("promote app --target-group eu --force")
+        .await
+        .expect("promoted");
+    assert_eq!(eu.took_over().await.databases, 3);
+    rebuild_what_was_lost(&eu).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_packs_of_a_small_group_pass_to_its_taker() {
+    let root = Root::new().await;
+    let (mut us, eu) = tokio::join!(root.site_with("us", 1, SMALL, None), root.site("eu"));
+    us.create("app", 10).await;
+    us.materialized().await;
+    us.archived().await;
+    us.destroy();
+    let count = root.files("packs").len();
+    eu.db("promote app --target-group eu --force")
+        .await
+        .expect("promoted");
+    eu.took_over().await;
+    us.start().await;
+    for (site, count) in [(&eu, count), (&us, 0)] {
+        let metrics = site.admin().text("/metrics").await.expect("read");
+        assert!(metrics.contains(&format!("orion_packs {count}\n")), "{count}");
+    }
+    assert!(count > 0);
 }

@@ -290,3 +290,50 @@ async fn a_restore_does_not_download_the_writes_of_a_busy_neighbour() {
     let of_neighbour = site.sql("busy@v5", DIGEST).await;
     assert!(of_neighbour.is_err(), "{of_neighbour:?}");
 }
+
+/// A lost group whose databases `app` and `other` have 20 rows each, and have lost their newest pack.
+async fn lost_with_its_newest_pack(root: &Root) -> Site {
+    let mut site = root.site_with("us", 1, SMALL, None).await;
+    for database in ["app", "other"] {
+        site.create(database, 10).await;
+    }
+    site.materialized().await;
+    let sound = root.files("packs");
+    for database in ["app", "other"] {
+        site.insert(database, 10).await;
+    }
+    site.materialized().await;
+    site.create("spared", 10).await;
+    let mut newest = root.files("packs");
+    newest.retain(|pack| !sound.contains(pack));
+    site.archived().await;
+    site.destroy();
+    newest
+        .iter()
+        .for_each(|pack| std::fs::remove_file(pack).expect("removed"));
+    site
+}
+
+async fn rebuild_what_was_lost(site: &Site) {
+    site.owns("spared", 10).await;
+    for database in ["app", "other"] {
+        site.db(&format!("rebuild {database}")).await.expect("rebuilt");
+        site.owns(database, 20).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_recovery_keeps_the_databases_of_a_lost_pack_for_a_rebuild() {
+    let root = Root::new().await;
+    let mut site = lost_with_its_newest_pack(&root).await;
+    let mut recover = site.nodes[0].command("recover");
+    let recovered = recover.arg("--group-is-lost").output().expect("it runs");
+    let said = String::from_utf8_lossy(&recovered.stderr);
+    assert!(
+        recovered.status.success() && said.contains("orion db rebuild app"),
+        "{said}"
+    );
+    site.start().await;
+    site.sql("app", DIGEST).await.expect_err("it is damaged");
+    rebuild_what_was_lost(&site).await;
+}

@@ -79,7 +79,7 @@ impl Job {
         Ok((adopted, others))
     }
 
-    async fn inherit_packs(&self, mut packs: Vec<Pack>) -> Result<(), Stop> {
+    pub(super) async fn inherit_packs(&self, mut packs: Vec<Pack>) -> Result<(), Stop> {
         let (group, catalog) = (&self.target.group, &self.target.group.catalog);
         packs.retain(|pack| catalog.format_level() >= PACK_FORMAT && catalog.pack(pack.number).is_none());
         for some in packs.chunks(BATCH_COMMANDS) {

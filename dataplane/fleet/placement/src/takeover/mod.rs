@@ -272,14 +272,19 @@ impl Job {
             let (adopted, left) = self.adopt_all(&takeover, others).await?;
             Ok::<_, Stop>((adopted, self.take_all(&takeover, left).await?))
         };
-        let (first, rest) = tokio::join!(self.take_all(&takeover, requested), adopt_and_take);
-        let (first, (adopted, taken)) = (first?, rest?);
+        let (first, rest) = tokio::join!(self.take_all(&takeover, requested.clone()), adopt_and_take);
+        let (first, (mut adopted, taken)) = (first?, rest?);
+        // The requested database may have lost its image.
+        if first == 0 {
+            adopted.extend(self.adopt_all(&takeover, requested).await?.0);
+        }
         let taken = first + adopted.len() as u64 + taken;
         self.record.takeover.databases = taken.max(self.record.takeover.databases);
         self.save().await?;
         self.claim_all(&takeover, &adopted).await?;
         fail::fail_point!("takeover::before_seed");
         let remainder = takeover.remainder().await?;
+        self.inherit_packs(takeover.spare_packs(&remainder)).await?;
         self.inherited = self.inherit(&takeover, &remainder).await?;
         self.adopt_departures(&takeover).await?;
         let delete_at_ms = self.target.history_ends_at_ms();
@@ -322,7 +327,7 @@ impl Job {
         let chains = &self.target.chains;
         if !archive.is_taken {
             self.must_be_whole(tail)?;
-            match Takeover::check(&self.follower.recovery, tail).await {
+            match Takeover::check(&self.follower.recovery, tail, self.target.uses_packs()).await {
                 Err(error @ (archive::Error::BasesLost(_) | archive::Error::NothingArchived(_))) => {
                     let why = format!("group \"{}\" needs `orion recover`: {error}", self.source());
                     return Err(Stop::GiveUp(why));

@@ -229,7 +229,8 @@ impl Hosted {
             let task = AbortOnDropHandle::new(tokio::spawn(async move {
                 let kept = retained::keep(&store, &archive).await;
                 kept.map_err(|error| error_chain::text(&error))?;
-                history::sweep(&bases).await;
+                history::sweep_tables(&bases).await;
+                history::sweep_archives(&bases).await;
                 let copy = Copied::list(&store, &archive).await;
                 let copy = copy.map_err(|error| error_chain::text(&error))?;
                 if copy.is_none() {

@@ -101,9 +101,8 @@ impl Hosted {
     }
 }
 
-/// Deletes the archives of ended and lost groups, and the tables of purged databases, that nothing needs any
-/// more.
-pub(super) async fn sweep(bases: &Bases) {
+/// Deletes the tables of purged databases that no branch needs any more.
+pub(super) async fn sweep_tables(bases: &Bases) {
     if let Err(error) = bases.sweep_pinned().await {
         let error = error_chain::text(&error);
         tracing::warn!(
@@ -111,6 +110,10 @@ pub(super) async fn sweep(bases: &Bases) {
             "cannot delete the tables that former branches have used; retrying later"
         );
     }
+}
+
+/// Deletes the archives of ended and lost groups that nothing needs any more.
+pub(super) async fn sweep_archives(bases: &Bases) {
     if let Err(error) = retained::sweep(bases.store()).await {
         let error = error_chain::text(&error);
         tracing::warn!(

@@ -207,6 +207,8 @@ pub struct Lost {
     pub name: DatabaseName,
     /// The version whose pages are lost.
     pub version: Version,
+    /// Its unreadable image, if it is packed. The database can then be kept as it is, for a later rebuild.
+    pub image: Option<orion_storage::base::Checkpoint>,
 }
 
 impl std::fmt::Display for Lost {
@@ -215,6 +217,7 @@ impl std::fmt::Display for Lost {
             database,
             name,
             version,
+            ..
         } = self;
         write!(f, "{name} (id {database}, version {version})")
     }

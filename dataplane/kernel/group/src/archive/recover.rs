@@ -27,9 +27,10 @@
 //! fixes the entries and the checkpoints, the owner chain fixes the resulting bases, and only one `recovered`
 //! record wins. (Their base writers fence each other, so one attempt may fail.) Tested by
 //! `the_planned_state_is_recovered_despite_later_writes`.
-//! INVARIANT: step 1 is refused while a database has lost its pages, unless the user has agreed to drop it. A
+//! INVARIANT: step 1 is refused while a database has lost its base, unless the user has agreed to drop it. A
 //! dropped database becomes a tombstone, and its objects stay for the retention period of dropped databases.
-//! Tested by `a_database_that_lost_its_base_is_given_up_only_on_request`.
+//! Tested by `a_database_that_lost_its_base_is_given_up_only_on_request`. A database that has lost its image
+//! is kept, because a rebuild may repair it.
 //! CRASH: no incarnation can start before step 6. Run the recovery again.
 
 use super::chain::Chain;
@@ -294,7 +295,7 @@ impl Recovery {
         fail::fail_point!("recover::after_seal");
         moves::claim_adopted(&self.chains, (&self.group, old), &replayed).await?;
         let new = Incarnation(old.0 + 1);
-        let plan = self.plan(&replayed, new, taking.operation).await?;
+        let plan = self.plan(&replayed, (new, taking.operation), true).await?;
         let Some(next) = plan.next.filter(|next| *next != replayed.next) else {
             return Ok((replayed, plan));
         };
@@ -304,17 +305,24 @@ impl Recovery {
         Ok((replayed, plan))
     }
 
-    /// Step 3. Returns the existing plan if another attempt has written one.
+    /// Step 3. Returns the existing plan if another attempt has written one. A lost image is an error, unless
+    /// the caller `keeps_images` where they are.
     pub(super) async fn plan(
         &self,
         replayed: &Replayed,
-        new: Incarnation,
-        operation: Uuid,
+        (new, operation): (Incarnation, Uuid),
+        keeps_images: bool,
     ) -> Result<Plan, Error> {
         if let Some(plan) = self.chains.planned(&self.group, new).await? {
             return Ok(plan);
         }
-        let (checkpoints, lost) = self.choose_all(replayed).await?;
+        let (mut checkpoints, lost) = self.choose_all(replayed).await?;
+        let (kept, lost): (Vec<_>, Vec<_>) = lost.into_iter().partition(|lost| self.keeps(lost));
+        if !kept.is_empty() && !keeps_images {
+            return Err(Error::BasesLost(kept));
+        }
+        kept.iter().for_each(Lost::log_as_kept);
+        checkpoints.extend(kept.iter().flat_map(|lost| lost.image));
         let plan = Plan {
             operation,
             next: Some(replayed.next),
@@ -326,8 +334,13 @@ impl Recovery {
         Ok(self.chains.plan(&self.group, new, &plan).await?)
     }
 
-    /// Returns the checkpoints that the next epochs start from, and the lost databases. Fails if a lost
-    /// database is not in `may_drop`.
+    /// Whether a lost database stays as it is.
+    pub fn keeps(&self, lost: &Lost) -> bool {
+        lost.image.is_some() && !self.may_drop.contains(&lost.name)
+    }
+
+    /// Returns the checkpoints that the next epochs start from, and the lost databases. Fails if one with a
+    /// base is not in `may_drop`.
     pub(super) async fn choose_all(
         &self,
         replayed: &Replayed,
@@ -353,7 +366,7 @@ impl Recovery {
                 Choice::Lost(one) => lost.push(one),
             }
         }
-        match lost.iter().all(|lost| self.may_drop.contains(&lost.name)) {
+        match (lost.iter()).all(|lost| self.keeps(lost) || self.may_drop.contains(&lost.name)) {
             true => Ok((checkpoints, lost)),
             false => Err(Error::BasesLost(lost)),
         }
@@ -432,8 +445,14 @@ impl Recovery {
     async fn find_base(&self, database: &Database) -> Result<Choice, Error> {
         let snapshot = database.published.load_full();
         let named = snapshot.checkpoint.as_deref().copied();
-        let lost = |version| Ok(Choice::Lost(lost(database, version)));
-        let there = match named.filter(Checkpoint::is_packed) {
+        let image = named.filter(Checkpoint::is_packed);
+        let lost = |version| {
+            Ok(Choice::Lost(Lost {
+                image,
+                ..lost(database, version)
+            }))
+        };
+        let there = match image {
             Some(image) => Ok(vec![image]),
             None => self.bases().checkpoints(database.id, database.base_epoch()).await,
         };
@@ -477,7 +496,7 @@ impl Recovery {
         adopter: Option<&GroupName>,
     ) -> Result<Vec<Arc<Database>>, Error> {
         if plan.adopter.is_some() {
-            replayed.state.forget_packs();
+            replayed.state.forget_packs(|_| true);
         }
         let chosen: HashMap<DatabaseId, Checkpoint> = plan
             .checkpoints
@@ -492,6 +511,10 @@ impl Recovery {
                     match self.start_on_demand(replayed, &database, plan).await? {
                         Ok(start) => from = start,
                         Err(lost) if self.may_drop.contains(&lost.name) => is_lost = true,
+                        Err(lost) if self.keeps(&lost) && plan.adopter.is_none() => {
+                            lost.log_as_kept();
+                            from = lost.image;
+                        }
                         Err(lost) => return Err(Error::BasesLost(vec![lost])),
                     }
                 }
@@ -940,6 +963,18 @@ fn lost(database: &Database, version: Version) -> Lost {
         database: database.id,
         name: database.name.clone(),
         version,
+        image: None,
+    }
+}
+
+impl Lost {
+    /// Tells the user how to repair a database that a recovery [keeps](Recovery::keeps).
+    pub fn log_as_kept(&self) {
+        let name = &self.name;
+        tracing::warn!(
+            "database {name} is kept, but its pack is damaged or missing; restore that object, or run \
+             `orion db rebuild {name}` once the group serves"
+        );
     }
 }
 

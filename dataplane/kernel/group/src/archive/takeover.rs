@@ -8,7 +8,8 @@
 //! A small group's bases are all checked before its archive is sealed. Of a large group only a sample is, and
 //! the plan is *on demand*, so that the first database does not wait for thousands of others. A database
 //! whose pages turn out to be lost is left behind, and the takeover ends only once a recovery has dropped it.
-//! Such a plan also lets the taker *adopt* the databases that have no base (`group/adoption.rs`).
+//! Such a plan also lets the taker *adopt* the databases that have no base (`group/adoption.rs`). That reads no
+//! image, so a small group with a lost pack gets such a plan too.
 //!
 //! INVARIANT: takers and recoveries may run at the same time. They share one plan, so they write the same
 //! pages, and the owner chain gives each database to exactly one of them.
@@ -25,7 +26,7 @@ use orion_api::admin::FLEET_FORMAT;
 use orion_core::entry::{Adopt, Offer, PACK_FORMAT, TokenKeys};
 use orion_storage::base::Checkpoint;
 use orion_storage::owner::{Incarnation, Location, Plan, Retained, Taking};
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::Semaphore;
@@ -52,6 +53,12 @@ fn sample(replayed: &Replayed) -> (Vec<Arc<Database>>, bool) {
     (owned, is_large)
 }
 
+/// Whether the archive allows an adoption. After a gap, only the owner chains know what has become of each
+/// database.
+fn allows_adoption(replayed: &Replayed) -> bool {
+    replayed.state.catalog().format_level() >= PACK_FORMAT && replayed.end.defect().is_none()
+}
+
 /// An ended incarnation whose final state is fixed.
 pub struct Takeover<'a> {
     /// The final state.
@@ -67,12 +74,14 @@ pub struct Takeover<'a> {
 
 impl<'a> Takeover<'a> {
     /// Checks that a takeover could complete, without changing anything.
-    pub async fn check(recovery: &Recovery, tail: &Tail) -> Result<(), Error> {
-        recovery.must_be_archived(&tail.replayed)?;
-        recovery
-            .choose_for(&tail.replayed, sample(&tail.replayed).0)
-            .await
-            .map(drop)
+    pub async fn check(recovery: &Recovery, tail: &Tail, adopts: bool) -> Result<(), Error> {
+        let replayed = &tail.replayed;
+        recovery.must_be_archived(replayed)?;
+        let (_, lost) = recovery.choose_for(replayed, sample(replayed).0).await?;
+        match lost.is_empty() || (adopts && allows_adoption(replayed)) {
+            true => Ok(()),
+            false => Err(Error::BasesLost(lost)),
+        }
     }
 
     /// Seals the archive of an incarnation that `taking` has ended, reads it to its end, and fixes the plan.
@@ -90,13 +99,17 @@ impl<'a> Takeover<'a> {
         moves::attach_claimed(&recovery.chains, (group, old), &tail.replayed).await?;
         moves::claim_adopted(&recovery.chains, (group, old), &tail.replayed).await?;
         let new = Incarnation(old.0 + 1);
-        // After a gap, only the owner chains know what has become of each database.
-        let can_adopt = tail.replayed.state.catalog().format_level() >= PACK_FORMAT
-            && matches!(tail.replayed.end, End::Seal(_));
+        let can_adopt = allows_adoption(&tail.replayed) && matches!(tail.replayed.end, End::Seal(_));
         let adopter = adopter.filter(|_| can_adopt);
-        let plan = match sample(&tail.replayed) {
-            (_, false) => recovery.plan(&tail.replayed, new, taking.operation).await?,
-            (_, true) => {
+        let is_small = !sample(&tail.replayed).1;
+        let checked = is_small.then(|| recovery.plan(&tail.replayed, (new, taking.operation), false));
+        let is_adoptable = |checked: &Result<Plan, Error>| match checked {
+            Err(Error::BasesLost(lost)) => adopter.is_some() && lost.iter().all(|lost| recovery.keeps(lost)),
+            _ => false,
+        };
+        let plan = match OptionFuture::from(checked).await.filter(|it| !is_adoptable(it)) {
+            Some(checked) => checked?,
+            None => {
                 let plan = Plan {
                     operation: taking.operation,
                     next: Some(tail.replayed.next),
@@ -137,6 +150,18 @@ impl<'a> Takeover<'a> {
     pub fn packs(&self) -> Vec<Pack> {
         let catalog = self.replayed.state.catalog();
         (self.plan.adopter.as_ref()).map_or_else(Vec::new, |_| catalog.settings())
+    }
+
+    /// The further packs that the taker inherits last: those that the `remainder` does not use. The old group may
+    /// never start again, and could then not delete them.
+    pub fn spare_packs(&self, remainder: &[Arc<Database>]) -> Vec<Pack> {
+        let staying = remainder.iter().filter(|database| database.is_maintained());
+        let used = HashSet::<_>::from_iter(
+            staying.filter_map(|it| Some(it.published.load().checkpoint.as_ref()?.epoch)),
+        );
+        let mut packs = self.replayed.state.catalog().settings::<Pack>();
+        packs.retain(|pack| !used.contains(&pack.number));
+        packs
     }
 
     /// Whether `taker` may take a database without its owner chain.
@@ -237,7 +262,7 @@ impl<'a> Takeover<'a> {
     }
 
     /// Prepares the old group's next incarnation with the [remainder](Takeover::remainder), except for the
-    /// tombstones that `taker` has inherited. The old archive may be deleted at `delete_at_ms`.
+    /// packs and tombstones that `taker` has inherited. The old archive may be deleted at `delete_at_ms`.
     pub async fn finish(
         self,
         mut databases: Vec<Arc<Database>>,
@@ -258,6 +283,7 @@ impl<'a> Takeover<'a> {
                 *database = database.as_inherited_by(taker.name.clone());
             }
         }
+        (self.replayed.state).forget_packs(|name| taker.catalog.setting::<Pack>(name).is_some());
         let seeded = recovery.seed(self.replayed, &databases, self.next(), self.taking.operation);
         seeded.await.map(drop)
     }

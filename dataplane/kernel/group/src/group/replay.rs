@@ -129,9 +129,10 @@ impl Replay {
     }
 
     /// Removes the table of packs, which another group has inherited.
-    pub(crate) fn forget_packs(&self) {
+    pub(crate) fn forget_packs(&self, is_inherited: impl Fn(&str) -> bool) {
         let mut objects = self.catalog.objects.all();
-        objects.retain(|object| object.key.kind != <super::Pack as super::Setting>::KIND);
+        objects
+            .retain(|it| it.key.kind != <super::Pack as super::Setting>::KIND || !is_inherited(&it.key.name));
         self.catalog.objects.replace(objects);
     }
 

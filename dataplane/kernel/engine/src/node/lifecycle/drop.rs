@@ -29,10 +29,12 @@ const FINISHED_PER_PASS_MAX: usize = 1000;
 /// After this time, a drop is no longer recorded in the object store until the database is purged.
 const FINISHED_WITHIN: Duration = Duration::from_secs(24 * 3600);
 
-/// Earlier bases and retained archives are cleaned up once a day, and first after this node has led for an
-/// hour.
+/// Earlier bases are cleaned up once a day, and first after this node has led for an hour.
 const THINNING_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 const FIRST_THINNING: Duration = Duration::from_secs(3600);
+
+/// The time between two looks at the archives of former groups, which may hold erased data.
+const ARCHIVES_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// The time between two looks at the erasures.
 const ERASURES_INTERVAL: Duration = Duration::from_secs(15 * 60);
@@ -205,7 +207,7 @@ impl Hosted {
         };
         let mut finished = HashSet::new();
         let mut erasures_at = Instant::now();
-        let mut thinning_at = None;
+        let (mut thinning_at, mut archives_at) = (None, None);
         while let Some(Ok(())) = stop.run_until_cancelled(next()).await {
             let tidied = stop.run_until_cancelled(self.tidy_dropped(&finished)).await;
             finished = tidied.unwrap_or_default();
@@ -224,7 +226,12 @@ impl Hosted {
             let thinning_at = thinning_at.get_or_insert_with(|| Instant::now() + FIRST_THINNING);
             if take_due(thinning_at, THINNING_INTERVAL) {
                 stop.run_until_cancelled(self.thin_earlier_bases()).await;
-                stop.run_until_cancelled(history::sweep(&self.group.pages.bases))
+                stop.run_until_cancelled(history::sweep_tables(&self.group.pages.bases))
+                    .await;
+            }
+            let archives_at = archives_at.get_or_insert_with(|| Instant::now() + ARCHIVES_INTERVAL);
+            if take_due(archives_at, ARCHIVES_INTERVAL) {
+                stop.run_until_cancelled(history::sweep_archives(&self.group.pages.bases))
                     .await;
             }
             if let Some(Err(error)) = stop.run_until_cancelled(self.forget_purged(now_ms)).await {

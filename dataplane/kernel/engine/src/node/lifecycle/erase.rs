@@ -136,7 +136,9 @@ impl Node {
                 Some(_) => "Its changes from before it was encrypted are",
                 None => "It was not encrypted, so its changes are",
             };
-            let message = format!("{what} still readable in the log archive of each group that has had it.");
+            let message = format!(
+                "{what} still readable in the log archive and the packs of each group that has had it."
+            );
             add(
                 RemainderKind::Archive,
                 message,
