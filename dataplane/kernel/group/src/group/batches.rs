@@ -17,7 +17,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 /// A commit waits no longer than this, so that a group with distant members has several entries in flight.
-const HOLD_MAX: Duration = Duration::from_millis(2);
+const HOLD_MAX: Duration = Duration::from_millis(5);
 
 /// LIMIT: the bytes of commits in a batch. A larger commit gets an entry of its own.
 const BATCH_BYTES: usize = 256 << 10;
