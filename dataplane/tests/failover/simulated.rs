@@ -32,6 +32,16 @@ fn simulated_seeds_pass() {
     );
 }
 
+/// Another build has another schedule, but the same operations.
+#[test]
+#[ignore = "long"]
+fn the_seeds_that_have_found_faults_pass() {
+    simulation::assert_pass(
+        &[ROOT],
+        [12, 13, 14, 15, 16, 23, 26, 34, 1007, 1014, 1023].into_iter(),
+    );
+}
+
 #[test]
 #[ignore = "long"]
 fn a_seed_of_the_mixed_test_always_gives_the_same_trace() {

@@ -156,7 +156,7 @@ fn repetition(round: Round, seed: u64) -> String {
 }
 
 /// Runs each round with each seed, and fails with the cause of each failure.
-pub fn assert_pass(rounds: &[Round], seeds: Range<u64>) {
+pub fn assert_pass(rounds: &[Round], seeds: impl Iterator<Item = u64> + Send) {
     names_in("ORION_BUG", &BUGS.map(|bug| format!("{bug:?}")));
     let chosen = names_in("ORION_ROUND", &ROUNDS.map(str::to_owned));
     let is_chosen = |round: &&Round| chosen.is_empty() || chosen.iter().any(|name| name == round.name);

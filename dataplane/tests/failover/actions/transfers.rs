@@ -149,6 +149,13 @@ async fn transfers_keep_their_sum_through_kills_moves_and_a_takeover() {
             site.kill();
             site.start().await;
         }
+        // A transaction within a group survives its loss only at this level.
+        for account in ACCOUNTS {
+            sites[0]
+                .db(&format!("set-policy {account} --durability archive"))
+                .await
+                .expect("set");
+        }
         fail_over(&sites[0], "c", "b").await;
         progress(&outcomes).await;
         sites[2].destroy();

@@ -71,15 +71,13 @@ pub async fn pass_weeks(world: &mut World) {
         .api()
         .ok(&format!("PUT /{name}/procedures/daily"), procedure)
         .await;
-    // With a `file://` store, a clock that was ahead has used up the times of an older schedule.
-    if world.root.disk.is_some() {
-        drop(
-            server
-                .api()
-                .send(&format!("DELETE /{name}/schedules/daily"), "")
-                .await,
-        );
-    }
+    // A copied schedule would stay paused, and a clock that was ahead may have used up the times of an older one.
+    drop(
+        server
+            .api()
+            .send(&format!("DELETE /{name}/schedules/daily"), "")
+            .await,
+    );
     let schedule = json!({"procedure": "daily", "cron": "0 12 * * *"});
     server
         .api()

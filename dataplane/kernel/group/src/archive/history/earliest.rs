@@ -22,11 +22,11 @@ enum ArchiveStart {
     /// The archive has every entry.
     Whole,
     /// The archive starts with a snapshot, in which each database has this epoch and standing, and
-    /// perhaps no base.
+    /// perhaps the base of this number.
     Snapshot {
         folder: Path,
         taken_at_ms: u64,
-        databases: HashMap<DatabaseId, (Epoch, Standing, bool)>,
+        databases: HashMap<DatabaseId, (Epoch, Standing, Option<Epoch>)>,
     },
     /// There is no archive.
     Missing,
@@ -80,10 +80,8 @@ async fn find_start(
         if let Some(anchor) = history.load_anchor(chain, &stored, dir).await? {
             let all = anchor.state.databases().into_iter();
             let databases = all.map(|it| {
-                (
-                    it.id,
-                    (it.epoch, Standing::of(Some(&it), it.epoch), it.has_no_base()),
-                )
+                let base = (!it.has_no_base()).then(|| it.base_epoch());
+                (it.id, (it.epoch, Standing::of(Some(&it), it.epoch), base))
             });
             return Ok(Arc::new(ArchiveStart::Snapshot {
                 folder: stored.folder,
@@ -125,8 +123,11 @@ impl History {
                     ..
                 } => {
                     let standing = match databases.get(&self.database) {
-                        Some((epoch, standing, has_no_base)) if *epoch == owner.epoch => {
-                            if *has_no_base && *standing != Standing::After {
+                        Some((epoch, standing, base)) if *epoch == owner.epoch => {
+                            // A base loses its last checkpoint only once the horizon has passed its replacement.
+                            let mut checkpoints = self.points.iter().flat_map(|point| point.checkpoint);
+                            let has_expired = |base| checkpoints.all(|at| at.epoch != base);
+                            if base.is_none_or(has_expired) && *standing != Standing::After {
                                 earliest = earliest
                                     .into_iter()
                                     .chain([taken_at_ms + self.capture_ms()])

@@ -336,6 +336,18 @@ impl Reconstruction<'_> {
         Ok(())
     }
 
+    /// Whether a version was stored just now. A move does not wait until the source has archived its last commits.
+    fn is_new(&self, version: Version) -> bool {
+        let points = self
+            .history
+            .points
+            .iter()
+            .filter(|point| point.version() == version);
+        let made_ms = points.map(|point| point.made_ms).min();
+        made_ms
+            .is_some_and(|at_ms| Duration::from_millis(at_ms.abs_diff(orion_core::clock::now_ms())) < LAG_MAX)
+    }
+
     /// Replays the archive of one segment, and waits for it if it lags.
     pub(super) async fn replay<S: State>(
         &self,
@@ -383,6 +395,10 @@ impl Reconstruction<'_> {
             let what = match found {
                 Some(Ok(reached)) => return Ok((run, reached)),
                 Some(Err(what)) => what,
+                None if run.end.is_some_and(|end| self.is_new(end)) && grew_at.elapsed() <= LAG_MAX => {
+                    tokio::time::sleep(LAG_POLL).await;
+                    continue;
+                }
                 None if run.end.is_some() => "ends early".to_owned(),
                 None if run.goal.version.is_none() && !self.history.is_dropped() => {
                     return Err(Error::UnknownEnd);
