@@ -125,7 +125,10 @@ async fn await_listed(
             .all_databases(true)
             .await
             .expect("a listing");
-        let found = listed.into_iter().find(|listed| listed.id == database.id);
+        // A former group still lists a database that has moved, once its last group has forgotten it.
+        let is_its =
+            |it: &admin::Database| it.id == database.id && it.state != admin::DatabaseState::Released;
+        let found = listed.into_iter().find(is_its);
         if wanted(found.as_ref()) {
             return found;
         }
