@@ -123,8 +123,10 @@ async fn a_drop_under_a_clock_that_is_behind_keeps_its_whole_retention() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_branch_has_a_past_although_older_archive_objects_claim_a_later_time() {
-    let (root, dir) = (Root::new().await, tempfile::tempdir().expect("a folder"));
-    let (mut site, clocks) = (root.site("us").await, dir.path().join("clocks"));
+    let root = Root::new().await;
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut site = root.site("us").await;
+    let clocks = dir.path().join("clocks");
     restart(&mut site, &clocks, MONTH_MS).await;
     site.create("app", 3).await;
     site.archived().await;

@@ -1,6 +1,6 @@
 //! Moves databases between groups, drains groups, and takes over from lost ones. This page describes a move
-//! within one object-store root. `copy` describes a move between roots, `takeover/mod.rs` a takeover, and `pair` the
-//! failover of a whole group between roots.
+//! within one object-store root. `copy` describes a move between roots, `takeover/mod.rs` a takeover, and
+//! `pair` the failover of a whole group between roots.
 //!
 //! A move copies no pages. The source flushes the database into its base and stops, and the target goes on
 //! with the same base under the next epoch. The two leaders do this by themselves, each from the record in

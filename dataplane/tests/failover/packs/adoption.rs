@@ -43,7 +43,9 @@ async fn owns_all(site: &Site, rows: i64) {
 async fn an_adoption_costs_few_requests_and_keeps_the_past() {
     let root = Root::new().await;
     let (mut us, mut eu) = tokio::join!(lost_group(&root), root.site_with("eu", 1, SMALL, None));
-    let (id, rows, time_ms) = (us.database("db1").await.id, digest(&us, "db1").await, now_ms());
+    let id = us.database("db1").await.id;
+    let rows = digest(&us, "db1").await;
+    let time_ms = now_ms();
     us.archived().await;
     us.destroy();
     eu.store.take_requests();

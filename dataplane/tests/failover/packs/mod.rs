@@ -164,7 +164,8 @@ async fn a_recovery_keeps_the_images_and_a_move_leaves_them_behind() {
     let mut site = root.site_with("us", 1, SMALL, None).await;
     site.create("app", 100).await;
     tokio::time::sleep(std::time::Duration::from_secs(1)).await;
-    let (first, first_ms) = (digest(&site, "app").await, now_ms());
+    let first = digest(&site, "app").await;
+    let first_ms = now_ms();
     site.materialized().await;
     site.insert("app", 100).await;
     site.archived().await;
@@ -197,7 +198,8 @@ async fn a_database_is_restored_after_its_namesake_has_moved_away() {
     site.db("drop app").await.expect("dropped");
 
     site.create("app", 5).await;
-    let (rows, version) = (digest(&site, "app").await, site.database("app").await.version);
+    let rows = digest(&site, "app").await;
+    let version = site.database("app").await.version;
     site.insert("app", 1).await;
     assert_eq!(digest(&site, &format!("app@v{version}")).await, rows);
 }
@@ -212,7 +214,8 @@ async fn a_branch_is_read_at_the_time_of_its_first_base() {
     // The checkpoint of this large commit is a restore point only from the next second on.
     tokio::time::sleep(std::time::Duration::from_millis(2000 - now_ms() % 1000)).await;
     site.insert("copy", 300).await;
-    let (rows, time_ms) = (digest(&site, "copy").await, now_ms());
+    let rows = digest(&site, "copy").await;
+    let time_ms = now_ms();
     tokio::time::sleep(std::time::Duration::from_millis(5)).await;
     site.insert("copy", 1).await;
     assert_eq!(digest(&site, &format!("copy@{time_ms}")).await, rows);
@@ -272,7 +275,8 @@ async fn a_restore_does_not_download_the_writes_of_a_busy_neighbour() {
         site.insert("app", 1).await;
         site.archived().await;
     }
-    let (rows, version) = (digest(&site, "app").await, site.database("app").await.version);
+    let rows = digest(&site, "app").await;
+    let version = site.database("app").await.version;
     site.insert("app", 1).await;
     // A restore that read all of these objects would find them damaged.
     let mut damaged = 0;

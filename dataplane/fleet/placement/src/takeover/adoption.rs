@@ -32,7 +32,8 @@ impl Job {
         takeover: &Takeover<'_>,
         all: Databases,
     ) -> Result<(Databases, Databases), Stop> {
-        let (group, wanted) = (&self.target.group, &self.placement.node.databases.standbys.wanted);
+        let group = &self.target.group;
+        let wanted = &self.placement.node.databases.standbys.wanted;
         let is_adoptable = |database: &Arc<Database>| {
             takeover.can_adopt(group, database)
                 && group.catalog.moves.get(self.operation_of(database)).is_none()
@@ -59,7 +60,8 @@ impl Job {
                 continue;
             }
             let mut first = Vec::from_iter(wanted.borrow().iter().filter_map(|id| waiting.remove(id)));
-            let (mut commands, mut bytes) = (Vec::new(), 0);
+            let mut commands = Vec::new();
+            let mut bytes = 0;
             while commands.len() < BATCH_COMMANDS
                 && bytes < BATCH_BYTES
                 && let Some(database) = first.pop().or_else(|| Some(waiting.pop_first()?.1))
@@ -80,7 +82,8 @@ impl Job {
     }
 
     pub(super) async fn inherit_packs(&self, mut packs: Vec<Pack>) -> Result<(), Stop> {
-        let (group, catalog) = (&self.target.group, &self.target.group.catalog);
+        let group = &self.target.group;
+        let catalog = &self.target.group.catalog;
         packs.retain(|pack| catalog.format_level() >= PACK_FORMAT && catalog.pack(pack.number).is_none());
         for some in packs.chunks(BATCH_COMMANDS) {
             let commands = some.iter().map(|pack| catalog.set_pack(pack.number, Some(pack)));
@@ -114,7 +117,8 @@ impl Job {
 
     /// Returns the command that records the outcome, unless the log has it.
     async fn claim(&self, takeover: &Takeover<'_>, database: &Database) -> Result<Option<Kind>, Stop> {
-        let (group, id) = (&self.target.group, database.id);
+        let group = &self.target.group;
+        let id = database.id;
         let is_unclaimed =
             |own: &Arc<Database>| own.unwritten_owner(&group.name, group.incarnation).is_some();
         let Some(own) = group.catalog.get(id).filter(is_unclaimed) else {

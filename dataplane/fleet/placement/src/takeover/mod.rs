@@ -391,7 +391,7 @@ impl Job {
     /// and one that a request waits for goes first.
     async fn take_all(&self, takeover: &Takeover<'_>, databases: Vec<Arc<Database>>) -> Result<u64, Stop> {
         let objects = manifest_objects(takeover.replayed.state.catalog());
-        let mut waiting = BTreeMap::from_iter(databases.into_iter().map(|it| (it.id, it)));
+        let mut waiting = BTreeMap::from_iter(databases.into_iter().map(|database| (database.id, database)));
         let wanted = &self.placement.node.databases.standbys.wanted;
         let (mut changes, mut running, mut results) =
             (wanted.subscribe(), FuturesUnordered::new(), Vec::new());

@@ -379,7 +379,8 @@ impl Hosted {
         if database.has_no_base() && self.uses_packs() && database.published.load().version > Version(0)
             || Bases::is_pack(database.base_epoch())
         {
-            let (group, database) = (Arc::clone(&self.group), Arc::clone(database));
+            let group = Arc::clone(&self.group);
+            let database = Arc::clone(database);
             let unpack = async move { materialize::materialize(&group, &database, &mut None).await };
             // The caller may be on an event loop, which must not own a connection to the store.
             let unpacked = self.group.pages.runtime().spawn(unpack).await;

@@ -103,7 +103,8 @@ pub(super) fn places(mut head: Bytes, bytes: u64) -> Option<Vec<(u64, Range<u64>
         Some(header.get_u32_le() as usize).filter(|count| is_known && head.len() / INDEX >= *count)?;
     let mut end = (HEADER + count * INDEX) as u64;
     let places = Vec::from_iter((0..count).map(|_| {
-        let (first, start) = (head.get_u64_le(), end);
+        let first = head.get_u64_le();
+        let start = end;
         end += u64::from(head.get_u32_le());
         (first, start..end)
     }));

@@ -59,7 +59,8 @@ impl Chain {
     ) -> Option<(u64, Entries, Vec<DatabaseId>)> {
         let tail = place.end.saturating_sub(INDEX_BYTES).max(place.start)..place.end;
         let index = Index::read(&self.archive_id, first, &self.range(part, tail).await?)?;
-        let (mut reads, mut skipped) = (Vec::new(), Vec::new());
+        let mut reads = Vec::new();
+        let mut skipped = Vec::new();
         for (position, block) in index.blocks()?.into_iter().enumerate() {
             let start = place.start + block.offset;
             match block.database.filter(|other| *other != database) {

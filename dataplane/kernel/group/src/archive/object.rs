@@ -137,7 +137,8 @@ struct Footer {
     /// The 16-byte operation id in a seal. Empty in any other object.
     #[prost(bytes = "bytes", tag = "7")]
     sealed_by: Bytes,
-    /// The XXH3-64 of this message without this field, for a reader of single blocks. Earlier releases omit it.
+    /// The XXH3-64 of this message without this field, for a reader of single blocks. Earlier releases omit
+    /// it.
     #[prost(fixed64, optional, tag = "8")]
     sum: Option<u64>,
 }
@@ -269,16 +270,17 @@ impl Index {
         self.0.blocks.iter().map(known).collect()
     }
 
-    /// The entries in some blocks, each given with its position in [`Index::blocks`]. A heartbeat stands in for
-    /// the object's last entry if that is in another block.
+    /// The entries in some blocks, each given with its position in [`Index::blocks`]. A heartbeat stands in
+    /// for the object's last entry if that is in another block.
     pub(super) fn entries(&self, read: Vec<(usize, Bytes)>) -> Option<Entries> {
-        let (mut entries, mut blocks) = (Vec::new(), Vec::new());
+        let mut entries = Vec::new();
+        let mut blocks = Vec::new();
         for (position, bytes) in read {
             let block = self
                 .0
                 .blocks
                 .get(position)
-                .filter(|it| it.sum == xxh3_64(&bytes))?;
+                .filter(|block| block.sum == xxh3_64(&bytes))?;
             read_block(bytes, &mut entries).ok()?;
             blocks.push(known(block)?);
         }

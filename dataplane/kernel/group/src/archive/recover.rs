@@ -13,7 +13,8 @@
 //!    is ahead of the archive or the named one is gone. The plan also lists the databases that have no usable
 //!    checkpoint and that the user has agreed to drop.
 //! 4. Carry each database over. Clone its base at the checkpoint into the next epoch, which copies no pages.
-//!    Materialize the replayed changes on top, and claim the epoch in the owner chain. A packed database needs
+//!    Materialize the replayed changes on top, and claim the epoch in the owner chain. A packed database
+//! needs
 //!    only the claim.
 //! 5. Upload the resulting state as the *seed*, the first snapshot in the archive of n + 1, in two copies.
 //! 6. Write `groups/<group>/recovered/<n+1>`. From then on, a node without data starts n + 1 from the seed.
@@ -664,7 +665,8 @@ impl Recovery {
         new: Incarnation,
         plan: &Plan,
     ) -> Result<Arc<Database>, Error> {
-        let (epoch, operation) = (database.epoch.next(), plan.operation);
+        let epoch = database.epoch.next();
+        let operation = plan.operation;
         match self.chains.current(database.id).await? {
             Some(owner) if owner.group != self.group => {
                 return Err(Error::OwnedByOtherGroup(Box::new(owner)));

@@ -8,8 +8,8 @@
 //! A small group's bases are all checked before its archive is sealed. Of a large group only a sample is, and
 //! the plan is *on demand*, so that the first database does not wait for thousands of others. A database
 //! whose pages turn out to be lost is left behind, and the takeover ends only once a recovery has dropped it.
-//! Such a plan also lets the taker *adopt* the databases that have no base (`group/adoption.rs`). That reads no
-//! image, so a small group with a lost pack gets such a plan too.
+//! Such a plan also lets the taker *adopt* the databases that have no base (`group/adoption.rs`). That reads
+//! no image, so a small group with a lost pack gets such a plan too.
 //!
 //! INVARIANT: takers and recoveries may run at the same time. They share one plan, so they write the same
 //! pages, and the owner chain gives each database to exactly one of them.
@@ -107,7 +107,10 @@ impl<'a> Takeover<'a> {
             Err(Error::BasesLost(lost)) => adopter.is_some() && lost.iter().all(|lost| recovery.keeps(lost)),
             _ => false,
         };
-        let plan = match OptionFuture::from(checked).await.filter(|it| !is_adoptable(it)) {
+        let plan = match OptionFuture::from(checked)
+            .await
+            .filter(|plan| !is_adoptable(plan))
+        {
             Some(checked) => checked?,
             None => {
                 let plan = Plan {
@@ -152,12 +155,12 @@ impl<'a> Takeover<'a> {
         (self.plan.adopter.as_ref()).map_or_else(Vec::new, |_| catalog.settings())
     }
 
-    /// The further packs that the taker inherits last: those that the `remainder` does not use. The old group may
-    /// never start again, and could then not delete them.
+    /// The further packs that the taker inherits last: those that the `remainder` does not use. The old group
+    /// may never start again, and could then not delete them.
     pub fn spare_packs(&self, remainder: &[Arc<Database>]) -> Vec<Pack> {
         let staying = remainder.iter().filter(|database| database.is_maintained());
         let used = HashSet::<_>::from_iter(
-            staying.filter_map(|it| Some(it.published.load().checkpoint.as_ref()?.epoch)),
+            staying.filter_map(|database| Some(database.published.load().checkpoint.as_ref()?.epoch)),
         );
         let mut packs = self.replayed.state.catalog().settings::<Pack>();
         packs.retain(|pack| !used.contains(&pack.number));

@@ -1,6 +1,6 @@
 //! *Adoption* takes a small database from a lost group without a request to the object store. One log entry
-//! carries its settings and its overlay, and its image stays in the lost group's pack. The owner record of the
-//! new epoch is written later. Since level 7.
+//! carries its settings and its overlay, and its image stays in the lost group's pack. The owner record of
+//! the new epoch is written later. Since level 7.
 //!
 //! The takeover's plan names the one incarnation that may do this. `model/adoption.rs` checks these rules:
 //!

@@ -124,7 +124,8 @@ impl Group {
             [only] => Proposal::with_images(Kind::Commit(only.commit.clone()), only.images.clone()),
             several => Proposal::batch(several.iter().map(command), None),
         };
-        let (group, deferrals) = (Arc::clone(self), self.deferrals());
+        let group = Arc::clone(self);
+        let deferrals = self.deferrals();
         // Raft drops a callback that it does not accept.
         let waiting = Arc::new(Mutex::new(batch));
         let of_raft = Arc::clone(&waiting);

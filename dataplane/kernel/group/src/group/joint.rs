@@ -1,9 +1,9 @@
-//! A *joint commit* is one log entry that commits a prepared transaction in all its databases. It replaces the
-//! decision in the object store if those are in one group. Since level 7.
+//! A *joint commit* is one log entry that commits a prepared transaction in all its databases. It replaces
+//! the decision in the object store if those are in one group. Since level 7.
 //!
-//! The state machine checks each of its commits alone, because a restore replays only one database. None can be
-//! refused: the leader has seen each database prepared, only its queues can end that, and the entry counts only
-//! in the term in which it looked.
+//! The state machine checks each of its commits alone, because a restore replays only one database. None can
+//! be refused: the leader has seen each database prepared, only its queues can end that, and the entry counts
+//! only in the term in which it looked.
 //!
 //! INVARIANT: no base gets a joint commit before the archive has it. A recovery starts from a base that is
 //! ahead of the archive, and a move hands one over, while the other databases would roll back. Tested by

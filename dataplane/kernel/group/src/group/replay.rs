@@ -131,8 +131,9 @@ impl Replay {
     /// Removes the table of packs, which another group has inherited.
     pub(crate) fn forget_packs(&self, is_inherited: impl Fn(&str) -> bool) {
         let mut objects = self.catalog.objects.all();
-        objects
-            .retain(|it| it.key.kind != <super::Pack as super::Setting>::KIND || !is_inherited(&it.key.name));
+        objects.retain(|setting| {
+            setting.key.kind != <super::Pack as super::Setting>::KIND || !is_inherited(&setting.key.name)
+        });
         self.catalog.objects.replace(objects);
     }
 

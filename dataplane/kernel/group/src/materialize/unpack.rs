@@ -30,7 +30,8 @@ pub(super) async fn unpack(group: &Arc<Group>, database: &Database) -> Result<Ve
 }
 
 async fn store_in(group: &Arc<Group>, database: &Database, base: Epoch) -> Result<Version, Error> {
-    let (bases, snapshot) = (&group.pages.bases, database.published.load_full());
+    let bases = &group.pages.bases;
+    let snapshot = database.published.load_full();
     group.wait_to_write_base().await?;
     if let Some(image) = &snapshot.checkpoint {
         bases.clone_at(image, base).await?;

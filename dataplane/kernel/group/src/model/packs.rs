@@ -1,7 +1,8 @@
 //! A stateright model of the life of packs (`materialize/packs`), with two databases.
 //!
 //! The source writes packs and collects them, and its archive lags. A takeover may seal that archive at any
-//! time, while the source goes on. The adopter then takes the archived state piece by piece, and collects too.
+//! time, while the source goes on. The adopter then takes the archived state piece by piece, and collects
+//! too.
 
 use stateright::{Checker, Model, Property};
 
@@ -117,7 +118,8 @@ impl Model for Packs {
     }
 
     fn next_state(&self, state: &State, action: Action) -> Option<State> {
-        let (mut next, table) = (state.clone(), state.source.table);
+        let mut next = state.clone();
+        let table = state.source.table;
         match action {
             Action::Record(pack) if table[pack] == Record::Unused => next.source.table[pack] = Record::Live,
             Action::Upload(pack) if table[pack] == Record::Live && !state.deleted[pack] => {

@@ -383,7 +383,8 @@ async fn a_put_that_is_refused_at_once_is_repeated_after_a_second() {
     let (store, directory) = directory();
     let obstacle = directory.path().join("folder");
     std::fs::write(&obstacle, "").expect("written");
-    let (path, content) = (Path::from("folder/x"), Bytes::from_static(b"a"));
+    let path = Path::from("folder/x");
+    let content = Bytes::from_static(b"a");
     let repair = async {
         tokio::time::sleep(rewrites::REWRITE_INTERVAL / 2).await;
         std::fs::remove_file(obstacle).expect("removed");

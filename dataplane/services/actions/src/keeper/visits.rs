@@ -111,7 +111,8 @@ impl Keeper {
             let Some(alarm) = entry.policy().alarm().filter(|_| entry.holds_name()) else {
                 return;
             };
-            let (version, now) = (entry.published.load().version.0, self.now_ms());
+            let version = entry.published.load().version.0;
+            let now = self.now_ms();
             let Some(Known {
                 due_ms, awaits_clock, ..
             }) = known.filter(|it| it.version == version && it.due_ms.is_none_or(|due| due > now))

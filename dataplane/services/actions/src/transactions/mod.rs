@@ -8,7 +8,8 @@
 //!    participant that has waited too long proposes "abort". A lost coordinator therefore blocks nothing.
 //! 4. Each participant logs the outcome.
 //!
-//! If all databases are in one group, a *joint commit* in its log replaces steps 2 to 4, and the store is not used.
+//! If all databases are in one group, a *joint commit* in its log replaces steps 2 to 4, and the store is not
+//! used.
 //!
 //! INVARIANT: only the coordinator deletes a decision, after it has proposed its own and every archive has the
 //! outcome. `model` checks this and the other rules.
@@ -192,7 +193,8 @@ impl Coordinator {
             true => Uuid::nil(),
             false => self.server.root_id().await?,
         };
-        let (id, mut results) = (self.id, BTreeMap::new());
+        let id = self.id;
+        let mut results = BTreeMap::new();
         for Part { database, statements } in parts {
             let session = |id| self.server.session(database.as_str(), id, self.token.as_deref());
             let prepare = Call::Transaction(Step::Prepare { id, root, statements });
@@ -209,7 +211,7 @@ impl Coordinator {
 
     /// Returns whether the databases are in one group, which has committed the transaction.
     async fn commit_jointly(&self, prepared: impl Iterator<Item = &Prepared>) -> Result<bool, Error> {
-        let (databases, groups): (Vec<_>, Vec<_>) = prepared.map(|it| (it.database, &it.group)).unzip();
+        let (databases, groups): (Vec<_>, Vec<_>) = prepared.map(|part| (part.database, &part.group)).unzip();
         if groups.iter().any(|group| group.is_none() || *group != groups[0]) {
             return Ok(false);
         }
@@ -229,7 +231,8 @@ impl Coordinator {
     }
 
     async fn collect_votes(&self) -> Result<(), Error> {
-        let (id, root) = (self.id, Some(self.server.root_id().await?));
+        let id = self.id;
+        let root = Some(self.server.root_id().await?);
         try_join_all(self.ask_all(|_| Step::Vote { id, root }))
             .await
             .map(drop)

@@ -104,7 +104,8 @@ pub async fn resize(world: &mut World) {
         return;
     };
     world.note(format_args!("resize {database}"));
-    let (server, name) = (world.server_of(&database), &database.name);
+    let server = world.server_of(&database);
+    let name = &database.name;
     let rewrite = async || {
         for _ in 0..4 {
             server

@@ -71,7 +71,8 @@ pub async fn pass_weeks(world: &mut World) {
         .api()
         .ok(&format!("PUT /{name}/procedures/daily"), procedure)
         .await;
-    // A copied schedule would stay paused, and a clock that was ahead may have used up the times of an older one.
+    // A copied schedule would stay paused, and a clock that was ahead may have used up the times of an older
+    // one.
     drop(
         server
             .api()

@@ -79,8 +79,8 @@ impl Database {
         resolved.unwrap_or_else(|_| Err(deadline_passed()))
     }
 
-    /// Commits a transaction that these databases of one group have prepared, in one log entry. Returns false if
-    /// it has changed nothing, as for a large transaction. This node must lead.
+    /// Commits a transaction that these databases of one group have prepared, in one log entry. Returns false
+    /// if it has changed nothing, as for a large transaction. This node must lead.
     pub async fn commit_jointly(databases: &[Arc<Database>], transaction: Uuid) -> Result<bool, Error> {
         let mut databases = databases.to_vec();
         databases.sort_by_key(|database| database.id());
@@ -90,7 +90,7 @@ impl Database {
             let prepared = database
                 .entry
                 .prepared()
-                .filter(|it| it.transaction() == transaction);
+                .filter(|prepared| prepared.transaction() == transaction);
             let pages = async {
                 database.check_served()?;
                 database.queue.prepare_key().await?;
@@ -115,7 +115,7 @@ impl Database {
         }
         // A part is refused alone only if its database has been erased meanwhile.
         for (database, version) in databases.iter().zip(&versions) {
-            OptionFuture::from(version.map(|it| database.wait_until_durable(it)))
+            OptionFuture::from(version.map(|version| database.wait_until_durable(version)))
                 .await
                 .transpose()?;
         }

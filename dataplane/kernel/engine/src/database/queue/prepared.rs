@@ -115,13 +115,14 @@ impl Queue {
         head.extent().page_size.filter(|_| is_there)
     }
 
-    /// Proposes a joint commit for `parts`, which are distinct databases of one group in the order of their ids.
-    /// Returns the outcome of each, or `None` if nothing was proposed.
+    /// Proposes a joint commit for `parts`, which are distinct databases of one group in the order of their
+    /// ids. Returns the outcome of each, or `None` if nothing was proposed.
     pub(in crate::database) fn commit_jointly(
         parts: Vec<(&Arc<Queue>, Prepared, PreparedPages)>,
     ) -> Option<Vec<Resolution>> {
         let first = parts.first()?.0;
-        let (group, term) = (&first.group, first.group.serving_term()?);
+        let group = &first.group;
+        let term = first.group.serving_term()?;
         let images = parts.iter().flat_map(|(.., pages)| pages.images.values());
         if images.map(|image| image.len() as u64).sum::<u64>() > LIGHT.min(first.options.entry_bytes / 2) {
             return None;
@@ -138,7 +139,8 @@ impl Queue {
             );
         }
         // No job starts before the resolution is applied, so these proposals need no driver.
-        let (mut outcomes, mut drafts) = (Vec::new(), Vec::new());
+        let mut outcomes = Vec::new();
+        let mut drafts = Vec::new();
         for (((.., pages), state), size) in parts.into_iter().zip(&mut states).zip(sizes) {
             outcomes.push(add_resolution(&mut state.head, size, Some(pages)));
             let mut layer = state.head.pending.take().expect("a commit was just added");
@@ -148,7 +150,8 @@ impl Queue {
         }
         drop(states);
 
-        let (mut commits, mut flights) = (Vec::new(), Vec::new());
+        let mut commits = Vec::new();
+        let mut flights = Vec::new();
         for (queue, draft) in queues.into_iter().zip(drafts) {
             let Load { commit, images, .. } = queue.load(&draft);
             let images = Arc::new(images);
@@ -173,8 +176,8 @@ impl Queue {
 
 fn add_resolution(head: &mut Head, page_size: PageSize, pages: Option<PreparedPages>) -> Resolution {
     let (sender, outcome) = oneshot::channel();
-    let (page_count, images) = pages.map_or((head.extent().page_count, Default::default()), |it| {
-        (it.page_count, it.images)
+    let (page_count, images) = pages.map_or((head.extent().page_count, Default::default()), |pages| {
+        (pages.page_count, pages.images)
     });
     let images = images
         .into_iter()

@@ -207,7 +207,8 @@ impl Hosted {
         };
         let mut finished = HashSet::new();
         let mut erasures_at = Instant::now();
-        let (mut thinning_at, mut archives_at) = (None, None);
+        let mut thinning_at = None;
+        let mut archives_at = None;
         while let Some(Ok(())) = stop.run_until_cancelled(next()).await {
             let tidied = stop.run_until_cancelled(self.tidy_dropped(&finished)).await;
             finished = tidied.unwrap_or_default();

@@ -282,7 +282,8 @@ impl Hosted {
         if !self.imports_through_log(extent) {
             return Ok(None);
         }
-        let (content, pages) = (content.clone(), Arc::clone(&self.group.pages));
+        let content = content.clone();
+        let pages = Arc::clone(&self.group.pages);
         let read = durable::run_blocking(move || {
             let numbers = (1..=extent.page_count).filter_map(PageNo::new);
             numbers

@@ -34,7 +34,8 @@ async fn commits_of_many_databases_share_entries_and_are_refused_separately() {
     let node = started(options(dir.path())).await;
     let names = Vec::from_iter((0..24).map(|number| format!("db{number}")));
     join_all(names.iter().map(|name| with_table(&node, name))).await;
-    let (group, first) = (&node.home.group, node.home.group.applied_index().0 + 1);
+    let group = &node.home.group;
+    let first = node.home.group.applied_index().0 + 1;
     // Two writers for each database keep two of its commits in flight.
     join_all(names.iter().chain(&names).map(|name| insert(&node, name, 20))).await;
     for name in &names {

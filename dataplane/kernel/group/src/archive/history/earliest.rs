@@ -79,9 +79,16 @@ async fn find_start(
     for stored in snapshots {
         if let Some(anchor) = history.load_anchor(chain, &stored, dir).await? {
             let all = anchor.state.databases().into_iter();
-            let databases = all.map(|it| {
-                let base = (!it.has_no_base()).then(|| it.base_epoch());
-                (it.id, (it.epoch, Standing::of(Some(&it), it.epoch), base))
+            let databases = all.map(|database| {
+                let base = (!database.has_no_base()).then(|| database.base_epoch());
+                (
+                    database.id,
+                    (
+                        database.epoch,
+                        Standing::of(Some(&database), database.epoch),
+                        base,
+                    ),
+                )
             });
             return Ok(Arc::new(ArchiveStart::Snapshot {
                 folder: stored.folder,
@@ -124,9 +131,12 @@ impl History {
                 } => {
                     let standing = match databases.get(&self.database) {
                         Some((epoch, standing, base)) if *epoch == owner.epoch => {
-                            // A base loses its last checkpoint only once the horizon has passed its replacement.
+                            // A base loses its last checkpoint only once the horizon has passed its
+                            // replacement.
                             let mut checkpoints = self.points.iter().flat_map(|point| point.checkpoint);
-                            let has_expired = |base| checkpoints.all(|at| at.epoch != base);
+                            let has_expired = |base| {
+                                !self.damaged_bases.contains(&base) && checkpoints.all(|at| at.epoch != base)
+                            };
                             if base.is_none_or(has_expired) && *standing != Standing::After {
                                 earliest = earliest
                                     .into_iter()

@@ -132,6 +132,8 @@ pub struct History {
     points: Vec<Point>,
     /// The numbers of the bases that the owners have created, also those that were never used.
     bases: Vec<Epoch>,
+    /// The bases whose checkpoints are unknown, because their manifests are damaged.
+    damaged_bases: Vec<Epoch>,
 }
 
 impl History {
@@ -171,6 +173,7 @@ impl History {
             }
         }));
         let mut own_bases = Vec::new();
+        let mut damaged_bases = Vec::new();
         for base in bases.numbers(database).await? {
             let is_named = |owner: &Owner| owner.checkpoint.is_some_and(|at| at.epoch == base);
             let epoch = match Bases::created_in(base) {
@@ -188,7 +191,10 @@ impl History {
                 continue;
             }
             let dated = match bases.dated_checkpoints(database, base).await {
-                Err(error) if error.kind() == base::Kind::Corrupt => continue,
+                Err(error) if error.kind() == base::Kind::Corrupt => {
+                    damaged_bases.push(base);
+                    continue;
+                }
                 dated => dated?,
             };
             points.extend(dated.into_iter().filter_map(|(checkpoint, made_ms)| {
@@ -227,6 +233,7 @@ impl History {
             tombstone,
             points,
             bases: own_bases,
+            damaged_bases,
         }))
     }
 
@@ -250,6 +257,7 @@ impl History {
             tombstone: None,
             points: Vec::new(),
             bases: Vec::new(),
+            damaged_bases: Vec::new(),
         }
     }
 

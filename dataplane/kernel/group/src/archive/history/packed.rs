@@ -181,7 +181,8 @@ impl Reconstruction<'_> {
     /// The latest place in a segment's archive that is not after the goal, and names no `damaged` image.
     async fn catalog_anchor(&self, segment: usize, damaged: &[Checkpoint]) -> Result<Option<Anchor>, Error> {
         let (history, Goal { version: wanted, .. }) = (self.history, self.goal);
-        let (chain, owner) = (history.chain(segment), &history.owners[segment]);
+        let chain = history.chain(segment);
+        let owner = &history.owners[segment];
         let qualifies = |anchor: &Anchor| match history.standing(&anchor.state, owner.epoch) {
             Standing::Before => true,
             Standing::After => false,
@@ -199,7 +200,9 @@ impl Reconstruction<'_> {
             .take_while(|snapshot| self.precedes_goal(snapshot.taken_at_ms));
         stored.truncate(early.count().max(1));
         // The snapshots before `low` qualify, and those from `high` on do not. The newest usually does.
-        let (mut low, mut high, mut best) = (0, stored.len(), None);
+        let mut low = 0;
+        let mut high = stored.len();
+        let mut best = None;
         while low < high {
             let probe = if high == stored.len() {
                 high - 1

@@ -236,7 +236,8 @@ impl Reconstruction<'_> {
     }
 
     pub(super) fn run_of<S>(&self, segment: usize, anchor: Anchor, state: S) -> Run<S> {
-        let (history, end) = (self.history, self.history.end_of(segment));
+        let history = self.history;
+        let end = self.history.end_of(segment);
         let tombstone = (history.tombstone.as_ref()).filter(|_| end.or(self.goal.version).is_none());
         anchor.state.keep_only(history.database);
         Run {
@@ -247,7 +248,7 @@ impl Reconstruction<'_> {
             goal: self.goal,
             epoch: history.owners[segment].epoch,
             end,
-            dropped_at: tombstone.map(|it| it.start_version),
+            dropped_at: tombstone.map(|tombstone| tombstone.start_version),
             at_ms: 0,
         }
     }
@@ -336,7 +337,8 @@ impl Reconstruction<'_> {
         Ok(())
     }
 
-    /// Whether a version was stored just now. A move does not wait until the source has archived its last commits.
+    /// Whether a version was stored just now. A move does not wait until the source has archived its last
+    /// commits.
     fn is_new(&self, version: Version) -> bool {
         let points = self
             .history
@@ -474,8 +476,9 @@ impl<S: State> Run<S> {
     /// Applies the commands of an entry one by one. A replay that ends within a batch may apply it again,
     /// because the state machine refuses what it has applied.
     ///
-    /// INVARIANT: another database is left out whole or not at all. Without some of its commits, it could keep a
-    /// name that it has given up. Tested by `a_database_is_restored_after_its_namesake_has_moved_away`.
+    /// INVARIANT: another database is left out whole or not at all. Without some of its commits, it could
+    /// keep a name that it has given up. Tested by
+    /// `a_database_is_restored_after_its_namesake_has_moved_away`.
     fn apply(&mut self, entry: &Entry, archived_ms: u64) -> Result<Option<Reached>, Error> {
         let EntryPayload::Normal(proposal) = &entry.payload else {
             let reached = self.apply_command(entry, archived_ms);

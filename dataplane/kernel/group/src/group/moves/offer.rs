@@ -29,7 +29,8 @@ impl Catalog {
 
     /// The command that adds the manifest object of this name to another group.
     pub(crate) fn travelling_object(&self, name: Option<String>) -> Option<entry::SetObject> {
-        let (kind, name) = (DATABASE_OBJECTS.to_owned(), name?);
+        let kind = DATABASE_OBJECTS.to_owned();
+        let name = name?;
         let object = self.objects.get(&ObjectKey { kind, name })?;
         Some(entry::SetObject {
             kind: object.key.kind.clone(),

@@ -22,7 +22,8 @@ fn record_pack(member: &mut Member, number: Epoch, retired_at_ms: Option<u64>) {
 #[tokio::test]
 async fn an_image_is_refused_in_a_retired_pack_or_during_a_move() {
     let dir = tempfile::tempdir().expect("a folder");
-    let (mut member, number) = (Member::with_database(dir.path()), NewPack::default().number());
+    let mut member = Member::with_database(dir.path());
+    let number = NewPack::default().number();
     for byte in 1..=3 {
         member.commit(&member.body(byte));
     }

@@ -52,7 +52,8 @@ pub fn packs_kept_for(bases: &Bases) -> Duration {
 
 /// Runs each step once. Returns whether the next collection should follow at once.
 pub async fn collect(group: &Group) -> Result<bool, Error> {
-    let (catalog, bases) = (&group.catalog, &group.pages.bases);
+    let catalog = &group.catalog;
+    let bases = &group.pages.bases;
     let may_collect = !catalog.has_running_takeover() && !catalog.has_ended();
     let packs = catalog.settings::<Pack>();
     let Some(now_ms) = bases
@@ -67,7 +68,8 @@ pub async fn collect(group: &Group) -> Result<bool, Error> {
         .retention()
         .map_or(now_ms, |retention| retention.horizon_ms(now_ms));
     let expired_ms = horizon_ms.saturating_sub(bases.outdated_for().as_millis() as u64);
-    let (mut commands, mut expired) = (Vec::new(), Vec::new());
+    let mut commands = Vec::new();
+    let mut expired = Vec::new();
     for pack in &packs {
         let number = pack.number;
         let retired_at_ms = match (users.contains_key(&number), pack.retired_at_ms) {
@@ -104,7 +106,8 @@ pub async fn collect(group: &Group) -> Result<bool, Error> {
 
 /// Also returns the base numbers of the dropped databases.
 fn users(group: &Group) -> (Users, HashSet<Epoch>) {
-    let (mut users, mut of_dropped) = (Users::new(), HashSet::new());
+    let mut users = Users::new();
+    let mut of_dropped = HashSet::new();
     // The copies come first, so that one which is promoted meanwhile is seen.
     for database in group
         .catalog
@@ -142,7 +145,9 @@ fn worth_rewriting<'a>(mut old: Vec<&'a Pack>, users: &Users) -> Vec<&'a Pack> {
 /// Step 3: copies the current images of some packs into a new one. Returns whether any has moved. A damaged
 /// image stays where it is, until a rebuild or a drop releases it.
 async fn rewrite(group: &Group, packs: Vec<&Pack>, users: &Users) -> Result<bool, Error> {
-    let (mut new, mut commands, mut read) = (NewPack::default(), Vec::new(), 0);
+    let mut new = NewPack::default();
+    let mut commands = Vec::new();
+    let mut read = 0;
     for old in packs {
         if read == READ_MAX || new.bytes() >= PACK_BYTES || commands.len() >= IMAGES_MAX {
             break;

@@ -106,7 +106,8 @@ pub async fn pack(
         };
         (snapshot, image)
     }));
-    let (mut pack, mut commands) = (NewPack::default(), Vec::new());
+    let mut pack = NewPack::default();
+    let mut commands = Vec::new();
     let mut encoded = stream::iter(encoded).buffer_unordered(READS_AT_ONCE);
     while pack.bytes() < PACK_BYTES
         && let Some((snapshot, image)) = encoded.next().await

@@ -67,7 +67,8 @@ impl Packer {
     /// Starts a flush of the first of `due`, or a collection, unless one is running. `is_pressing` says that
     /// writers or memory wait for the flush.
     pub(in crate::materialize) fn begin(&mut self, mut due: Vec<Arc<Database>>, is_pressing: bool) {
-        let (group, now) = (Arc::clone(&self.group), Instant::now());
+        let group = Arc::clone(&self.group);
+        let now = Instant::now();
         if !self.task.is_empty() || now < self.paused_until {
             return;
         }

@@ -17,7 +17,8 @@ fn record(key: &'static str, expires_at_ms: u64) -> Record {
 
 /// Stores two databases of three pages in one pack, and returns the second.
 async fn packed(bases: &Bases) -> Checkpoint {
-    let (mut pack, mut last) = (NewPack::default(), None);
+    let mut pack = NewPack::default();
+    let mut last = None;
     for database in [DatabaseId::random(), DatabaseId::random()] {
         let whole = DatabaseImage {
             header: header(database, 4, 3),
@@ -73,7 +74,8 @@ async fn any_flipped_byte_of_an_image_is_damage() {
 #[tokio::test]
 async fn a_repeated_clone_of_an_image_changes_no_page() {
     let bases = Bases::new(Store::memory(), options());
-    let (at, base) = (packed(&bases).await, Epoch(2));
+    let at = packed(&bases).await;
+    let base = Epoch(2);
     for version in [5, 6] {
         bases.clone_at(&at, base).await.expect("cloned");
         let mut writer = bases.writer(at.database, base).await.expect("opened");
