@@ -24,7 +24,7 @@ pub(super) fn encode(node: &Node, encoder: &mut DescriptorEncoder<'_>) -> fmt::R
         encoder,
         "orion_archive_loss_window_milliseconds",
         "Age of the writes that would be lost with all disks: time since the log was last fully \
-         archived, or 0 if nothing is waiting",
+         archived, or 0 if nothing was waiting at the archiver's last poll",
         windows.max().unwrap_or_default().as_millis() as u64,
     )?;
     let counters: [(&str, &str, Read); 7] = [

@@ -470,8 +470,8 @@ impl Drop for Node {
     }
 }
 
-/// `ORION_CLUSTER_BIN` names another one, for long runs beside a tree that is being built.
+/// `ORION_TEST_SERVER` names another one, such as an optimized build for the simulation.
 fn binary() -> PathBuf {
-    let other = std::env::var_os("ORION_CLUSTER_BIN").map(PathBuf::from);
+    let other = std::env::var_os("ORION_TEST_SERVER").map(PathBuf::from);
     other.unwrap_or_else(|| env!("CARGO_BIN_EXE_orion").into())
 }

@@ -19,6 +19,9 @@ use tokio_util::sync::CancellationToken;
 const CONFIGURATION: &str = "materialize: {flush_bytes: 65536, pack_bytes: 262144}\narchive: {interval_ms: 500}\n\
                              limits: {large_transaction_bytes: 65536}\n";
 
+/// As in [`CONFIGURATION`].
+pub const ARCHIVE_INTERVAL_MS: u64 = 500;
+
 /// The name for `ORION_WITHOUT` of the faults that a simulated store has all the time.
 pub const FLAKY_STORE: &str = "flaky-store";
 

@@ -14,6 +14,7 @@ use orion_group::archive::history::{
 };
 use orion_group::group::Group;
 use orion_sqlite::sql::{self, FileError};
+use orion_storage::base::Checkpoint;
 use orion_storage::overlay::Snapshot;
 use orion_web::admin::Error;
 use std::sync::Arc;
@@ -187,11 +188,13 @@ impl Histories {
                 format!("{source} is in group \"{group}\"; send the request to a server of that group");
             return Err(Error::new(Code::Moved, message));
         }
-        // A database without a base has its earlier versions in the archive alone.
-        let is_packed = newest
+        // A database without a base has its earlier versions in the archive alone. After a takeover from
+        // another root, the present checkpoint can precede the history, and is then no restore point.
+        let leads_to_goal = |at: &Checkpoint| at.is_packed() || Some(at.version) <= goal.version;
+        let is_in_catalog = newest
             .as_ref()
-            .is_some_and(|newest| newest.checkpoint.as_ref().is_none_or(|at| at.is_packed()));
-        let has_start = is_packed || !history.points(goal).is_empty();
+            .is_some_and(|newest| newest.checkpoint.as_deref().is_none_or(leads_to_goal));
+        let has_start = is_in_catalog || !history.points(goal).is_empty();
         if asked.time_ms.is_none() && asked.version != version && !has_start {
             let message = format!(
                 "that version of {} is older than the retention period",

@@ -14,8 +14,7 @@
 //!    checkpoint and that the user has agreed to drop.
 //! 4. Carry each database over. Clone its base at the checkpoint into the next epoch, which copies no pages.
 //!    Materialize the replayed changes on top, and claim the epoch in the owner chain. A packed database
-//! needs
-//!    only the claim.
+//!    needs only the claim.
 //! 5. Upload the resulting state as the *seed*, the first snapshot in the archive of n + 1, in two copies.
 //! 6. Write `groups/<group>/recovered/<n+1>`. From then on, a node without data starts n + 1 from the seed.
 //!

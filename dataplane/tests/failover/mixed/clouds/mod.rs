@@ -18,7 +18,7 @@ use super::listings::Way;
 use super::model::{Database, Model, Place};
 use super::readers::Receiver;
 use super::remote::compare_copies;
-use super::server::{Server, Setup};
+use super::server::{ARCHIVE_INTERVAL_MS, Server, Setup};
 use super::writers::{Target, Writers};
 use super::{Journal, is_encrypted};
 use crate::pairs::follow;
@@ -283,7 +283,8 @@ impl Clouds {
     }
 }
 
-/// Waits until the archive has the writes before a time, while the writers go on.
+/// Waits until the archive has the writes before a time, while the writers go on. The metric does not know of
+/// the writes since the archiver's last poll.
 async fn archived(server: &Server, time_ms: u64) {
     eventually("the archive catches up", async || {
         let asked_ms = now_ms();
@@ -292,7 +293,9 @@ async fn archived(server: &Server, time_ms: u64) {
             .lines()
             .find_map(|line| line.strip_prefix("orion_archive_loss_window_milliseconds "));
         let window_ms: u64 = window.expect("the metric").parse().expect("a number");
-        (time_ms + window_ms < asked_ms).then_some(()).ok_or(window_ms)
+        (time_ms + ARCHIVE_INTERVAL_MS + window_ms < asked_ms)
+            .then_some(())
+            .ok_or(window_ms)
     })
     .await;
 }

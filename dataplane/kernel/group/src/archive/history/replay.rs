@@ -92,6 +92,9 @@ pub(super) struct Run<S> {
     end: Option<Version>,
     /// The version that the tombstone names, if the goal is in its segment and names no version.
     dropped_at: Option<Version>,
+    /// Whether the anchor's time is that of an object, and lies in the past. A snapshot has the time of the later
+    /// clock while the clocks disagree, so it may lack writes from before that time.
+    trusts_time: bool,
     /// The time of the last applied commit.
     at_ms: u64,
 }
@@ -245,6 +248,7 @@ impl Reconstruction<'_> {
             state,
             until_present: false,
             was_in_time: false,
+            trusts_time: false,
             goal: self.goal,
             epoch: history.owners[segment].epoch,
             end,
@@ -403,7 +407,7 @@ impl Reconstruction<'_> {
                 }
                 None if run.end.is_some() => "ends early".to_owned(),
                 None if run.goal.version.is_none() && !self.history.is_dropped() => {
-                    return Err(Error::UnknownEnd);
+                    return run.at_dead_end(Error::UnknownEnd);
                 }
                 None if grew_at.elapsed() > LAG_MAX => return Err(Error::Lagging),
                 None => {
@@ -414,13 +418,20 @@ impl Reconstruction<'_> {
             // A merge may have replaced objects since the listing, so only a second pass is proof.
             if obstacle.replace(what.clone()).is_some() {
                 let message = format!("the log archive of group \"{group}\" {what}, after version {version}");
-                return Err(Error::Missing(message));
+                return run.at_dead_end(Error::Missing(message));
             }
         }
     }
 }
 
 impl<S: State> Run<S> {
+    /// Where the archive has nothing more to read, any time that shows it to be complete will do.
+    fn at_dead_end(mut self, error: Error) -> Result<(Run<S>, Reached), Error> {
+        self.trusts_time = true;
+        let reached = self.reached()?.ok_or(error)?;
+        Ok((self, reached))
+    }
+
     /// Whether another database is in the replayed catalog, so that none of its entries may be left out.
     fn has_met(&self, other: DatabaseId) -> bool {
         let catalog = self.anchor.state.catalog();
@@ -468,6 +479,7 @@ impl<S: State> Run<S> {
         }
         if object.complete_until_ms > 0 {
             self.anchor.complete_until_ms = object.complete_until_ms;
+            self.trusts_time = object.complete_until_ms <= orion_core::clock::now_ms();
             self.was_in_time |= self.state.has_begun() && Some(object.complete_until_ms) <= self.goal.time_ms;
         }
         self.reached()
@@ -582,7 +594,8 @@ impl<S: State> Run<S> {
         self.check_created()?;
         // Only an archive that has the database can vouch for it. Another group may have had the same name.
         let is_present = matches!(self.check_has_all()?, Standing::Within { .. });
-        let is_complete = (self.goal.time_ms).is_some_and(|time_ms| self.anchor.complete_until_ms > time_ms);
+        let is_past_goal = |time_ms| self.anchor.complete_until_ms > time_ms;
+        let is_complete = self.trusts_time && self.goal.time_ms.is_some_and(is_past_goal);
         Ok((self.reached_by_version()).or((is_present && is_complete).then_some(Reached::Goal)))
     }
 
