@@ -238,7 +238,11 @@ impl Bases {
         let pinned = BTreeSet::from_iter(newest.iter().flat_map(garbage::pins).map(|pin| pin.manifest_id));
         if pinned.is_empty() {
             self.delete_objects(base, newest.as_ref()).await?;
-            self.finish_purge(base.0).await?;
+            if let Err(error) = self.finish_purge(base.0).await {
+                // Another sweep may have deleted the marker before this one wrote the record again.
+                self.store().put(&marker(base), Bytes::new()).await?;
+                return Err(error);
+            }
             self.store().delete_all(vec![marker(base)]).await?;
             return Ok(true);
         }
