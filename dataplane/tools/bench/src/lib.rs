@@ -16,6 +16,7 @@ mod options;
 mod outcome;
 mod pace;
 mod payload;
+mod processes;
 mod reads;
 mod reply;
 mod report;
@@ -97,8 +98,10 @@ fn measure_prepared<Other>(
     };
     let other = begin()?;
     let began = steal::Ticks::now();
-    let tally = load.run()?;
+    let (tally, cpu_time) = load.run_with_cpu_time()?;
     let mut report = Report::new(load.workload.name(), load.connections, load.duration, &tally);
+    let cpu_time = cpu_time.filter(|time| !time.is_zero() && tally.operations > 0);
+    report.server_cpu_us = cpu_time.map(|time| time.as_secs_f64() * 1e6 / tally.operations as f64);
     report.stolen_percent = began.and_then(|began| Some(steal::Ticks::now()?.stolen_since(began)));
     drop(other);
     if load.reads.no_load {

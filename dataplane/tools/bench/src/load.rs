@@ -18,6 +18,7 @@ use tokio::task::LocalSet;
 use super::connection::Connection;
 use super::outcome::Outcome;
 use super::pace::Pace;
+use super::processes::Processes;
 use super::reads::Reads;
 use super::tally::{Tally, Window};
 use super::target::Target;
@@ -33,6 +34,8 @@ pub struct Load {
     pub target: Target,
     /// More nodes of the same cluster. Connections are assigned to all nodes round-robin.
     pub(crate) other_nodes: Vec<Target>,
+    /// The addresses of the nodes that get no connection, but whose CPU time counts.
+    pub(crate) idle_nodes: Vec<String>,
     pub(crate) reads: Reads,
     pub(crate) workload: Workload,
     pub connections: usize,
@@ -51,6 +54,25 @@ impl Load {
 
     /// Runs to the end.
     pub fn run(&self) -> anyhow::Result<Tally> {
+        self.run_beside(|_| ()).map(|(tally, ())| tally)
+    }
+
+    /// Also returns the CPU time of the servers in the measured window, if they are on this machine.
+    pub(crate) fn run_with_cpu_time(&self) -> anyhow::Result<(Tally, Option<Duration>)> {
+        let nodes = self.nodes().map(|node| node.address.as_str());
+        let servers = Processes::behind(nodes.chain(self.idle_nodes.iter().map(String::as_str)));
+        self.run_beside(|window| {
+            let servers = servers?;
+            let [before, after] = [window.start, window.end].map(|time| {
+                std::thread::sleep(time.saturating_duration_since(Instant::now()));
+                servers.cpu_time()
+            });
+            after?.checked_sub(before?)
+        })
+    }
+
+    /// Runs `watch` on this thread while the load runs.
+    fn run_beside<T>(&self, watch: impl FnOnce(Window) -> T) -> anyhow::Result<(Tally, T)> {
         // Time for every connection to be made before the first request of any.
         let begin = Instant::now() + Duration::from_millis(50 + self.connections as u64 / 4);
         let start = begin + self.warm_up;
@@ -76,11 +98,12 @@ impl Load {
                     .spawn(move || work(&shared, thread, threads))
             })
             .collect::<Result<_, _>>()?;
+        let watched = watch(window);
         let mut sum = Tally::new();
         for worker in workers {
             sum.add(&worker.join().map_err(|_| anyhow!("a worker panicked"))??);
         }
-        Ok(sum)
+        Ok((sum, watched))
     }
 }
 

@@ -131,12 +131,19 @@ pub struct Settings {
     /// Total requests per second (open loop). Latency counts from when each request was due.
     #[arg(long, short)]
     pub(crate) rate: Option<f64>,
-    /// Compare with a second server of this kind: run both in turn, and print the ratio of their rates.
+    /// URLs of further nodes that get no requests, but whose CPU time counts, such as followers.
+    #[arg(long, value_delimiter = ',')]
+    idle_url: Vec<String>,
+    /// Compare with a second server of this kind: run both in turn, and print the ratios of their rates and
+    /// CPU times.
     #[arg(long, value_enum, requires = "target_url", conflicts_with = "rate")]
     target: Option<Product>,
     /// URL of the second server, or the URLs of several of its nodes, separated by commas.
     #[arg(long, requires = "target")]
     target_url: Option<String>,
+    /// Like `--idle-url`, for the second server.
+    #[arg(long, requires = "target", value_delimiter = ',')]
+    target_idle_url: Vec<String>,
     /// Bearer token for `--target orion`. The second server never receives `--token`.
     #[arg(long, requires = "target")]
     target_token: Option<String>,
@@ -239,6 +246,7 @@ impl Settings {
             target: Load {
                 target,
                 other_nodes,
+                idle_nodes: addresses(&self.target_idle_url).context("invalid --target-idle-url")?,
                 ..orion.clone()
             },
             orion,
@@ -276,6 +284,7 @@ impl Settings {
         Ok(Load {
             target,
             other_nodes,
+            idle_nodes: addresses(&self.idle_url).context("invalid --idle-url")?,
             reads: Reads::default(),
             workload,
             connections: self.connections,
@@ -285,4 +294,10 @@ impl Settings {
             rate: self.rate,
         })
     }
+}
+
+fn addresses(urls: &[String]) -> anyhow::Result<Vec<String>> {
+    urls.iter()
+        .map(|url| Ok(Target::new(url, None)?.address))
+        .collect()
 }

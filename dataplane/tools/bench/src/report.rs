@@ -36,6 +36,9 @@ pub(crate) struct Report {
     /// The CPU steal time of the client's machine during the run and its warm-up.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) stolen_percent: Option<f64>,
+    /// The servers' CPU time for one operation, in microseconds. Absent unless they are on this machine.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) server_cpu_us: Option<f64>,
 }
 
 /// Latencies in milliseconds.
@@ -101,6 +104,7 @@ impl Report {
             rows: None,
             disk: None,
             stolen_percent: None,
+            server_cpu_us: None,
         }
     }
 
@@ -145,6 +149,9 @@ impl Report {
             None => writeln!(out, ", closed loop")?,
         }
         writeln!(out, "  {:<8}{:>12.0} /s", "ops", self.ops_per_second)?;
+        if let Some(micros) = self.server_cpu_us {
+            writeln!(out, "  {:<8}{micros:>12.1} µs of the servers for each", "CPU")?;
+        }
         if self.rows_per_second != self.ops_per_second && self.rows_per_second > 0.0 {
             writeln!(out, "  {:<8}{:>12.0} /s", "rows", self.rows_per_second)?;
         }

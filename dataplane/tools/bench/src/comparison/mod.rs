@@ -35,6 +35,9 @@ struct Summary {
     pairs: Vec<Pair>,
     /// `None` unless every pair has a ratio.
     median_ratio: Option<f64>,
+    /// `None` unless every pair has a ratio of CPU time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    median_cpu_ratio: Option<f64>,
     /// Whether all runs were free of errors and had the right row count.
     ok: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -48,6 +51,9 @@ struct Pair {
     target: Report,
     /// Orion's rate divided by the target's. `None` if either completed no operation.
     ratio: Option<f64>,
+    /// The target's CPU time for an operation divided by Orion's, if both are on this machine.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cpu_ratio: Option<f64>,
 }
 
 impl Comparison {
@@ -85,11 +91,13 @@ impl Comparison {
 
     fn summarize(&self, pairs: Vec<Pair>, disk: Option<Disk>) -> Summary {
         let ratios: Option<Vec<f64>> = pairs.iter().map(|pair| pair.ratio).collect();
+        let cpu_ratios: Option<Vec<f64>> = pairs.iter().map(|pair| pair.cpu_ratio).collect();
         Summary {
             workload: self.orion.workload.name(),
             connections: self.orion.connections,
             target: self.target.target.product.name(),
             median_ratio: ratios.and_then(median),
+            median_cpu_ratio: cpu_ratios.and_then(median),
             ok: pairs
                 .iter()
                 .all(|pair| pair.orion.is_sound() && pair.target.is_sound()),
@@ -125,6 +133,9 @@ impl Summary {
         if let Some(disk) = self.disk {
             disk.write(out)?;
         }
+        if let Some(ratio) = self.median_cpu_ratio {
+            writeln!(out, "  median ratio of CPU time {ratio:.2}")?;
+        }
         writeln!(out, "  median ratio {}", ratio_text(self.median_ratio))
     }
 }
@@ -132,7 +143,9 @@ impl Summary {
 impl Pair {
     fn new(orion: Report, target: Report) -> Pair {
         let ratio = orion.ops_per_second / target.ops_per_second;
+        let cpu_times = orion.server_cpu_us.zip(target.server_cpu_us);
         Pair {
+            cpu_ratio: cpu_times.map(|(ours, theirs)| theirs / ours),
             orion,
             target,
             ratio: ratio.is_normal().then_some(ratio),
@@ -147,6 +160,13 @@ impl Pair {
             self.target.ops_per_second,
             ratio_text(self.ratio)
         )?;
+        if let Some((ours, theirs)) = self.orion.server_cpu_us.zip(self.target.server_cpu_us) {
+            let ratio = ratio_text(self.cpu_ratio);
+            writeln!(
+                out,
+                "    CPU   orion {ours:>9.1} µs/op  {label} {theirs:>9.1} µs/op  ratio {ratio}"
+            )?;
+        }
         for (name, report) in [("orion", &self.orion), (label, &self.target)] {
             if !report.errors.is_empty() {
                 writeln!(out, "    {name}: errors {}", report.error_summary())?;

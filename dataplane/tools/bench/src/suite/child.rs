@@ -22,8 +22,6 @@ const START_TIMEOUT: Duration = Duration::from_secs(30);
 const CONFIG: &str = "config.yaml";
 /// The interval at which a metric is polled.
 const METRIC_PAUSE: Duration = Duration::from_millis(100);
-/// Ticks a second in /proc.
-const USER_HZ: u64 = 100;
 /// Between attempts to reach a server that starts; part of the error of the measured time.
 const ATTEMPT_PAUSE: Duration = Duration::from_millis(1);
 
@@ -166,16 +164,7 @@ impl Child {
 
     /// CPU time since its start.
     pub(super) fn cpu_time(&self) -> anyhow::Result<Duration> {
-        let path = format!("/proc/{}/stat", self.process.id());
-        let stat = std::fs::read_to_string(&path).with_context(|| format!("cannot read {path}"))?;
-        // Read fields 14 and 15 of proc_pid_stat(5). They follow the process name, which may contain any
-        // character.
-        let (_, fields) = stat
-            .rsplit_once(')')
-            .context("the stat file has no process name")?;
-        let ticks = fields.split_whitespace().skip(11).take(2).map(str::parse::<u64>);
-        let ticks = ticks.sum::<Result<u64, _>>()?;
-        Ok(Duration::from_millis(ticks * 1000 / USER_HZ))
+        crate::processes::cpu_time(self.process.id())
     }
 
     /// Sum of a metric over its labels.

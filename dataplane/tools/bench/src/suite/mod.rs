@@ -140,6 +140,7 @@ impl Suite {
         Load {
             target: target.clone(),
             other_nodes: Vec::new(),
+            idle_nodes: Vec::new(),
             reads: Reads::default(),
             workload,
             connections,
