@@ -7,6 +7,8 @@
 //! - Calls of the progress handler during long operations.
 //! - Functions and table functions that are registered when a statement first names them.
 //! - Larger blocks for the rollback journal in memory.
+//! - Pages that a reader shares with the node's cache.
+//! - A `VACUUM` that neither reads nor journals the pages that it replaces.
 //!
 //! The build fails if a new release of SQLite no longer has a line that an [`Addition`] names.
 //!
@@ -175,6 +177,34 @@ const ON_DEMAND: [Addition; 4] = [
 /// The journal of a one-row insert has two pages. It takes one allocation instead of nine.
 const JOURNAL: [Addition; 1] = [("\n#define MEMJOURNAL_DFLT_FILECHUNKSIZE 1024", 1, " * 9")];
 
+/// The VFS discards all writes of a transaction that fails, and a failed `VACUUM` clears the pager's cache.
+/// So nothing needs the old pages. The page is dirty when SQLite's own code asks for it, and thus still
+/// cached.
+const VACUUM: [Addition; 1] = [(
+    "\n    if( iDest==PENDING_BYTE_PAGE(p->pDest->pBt) ) continue;",
+    1,
+    " if( !p->pDestDb && iDest>1 && nSrcPgsz==nDestPgsz && IS_ORIONS(pDestPager) ){ \
+        rc = sqlite3PagerGet(pDestPager, iDest, &pDestPg, PAGER_GET_NOCONTENT); \
+        if( rc==SQLITE_OK ) rc = sqlite3PagerWrite(pDestPg); \
+        sqlite3PagerUnref(pDestPg); \
+        if( rc!=SQLITE_OK ) break; }",
+)];
+
+/// The VFS lends its pages through `xFetch`, whatever `PRAGMA mmap_size` says. A page that the connection has
+/// in its own cache is found faster there.
+const SHARED_PAGES: [Addition; 2] = [
+    (
+        "\n    sz = pPager->szMmap;",
+        1,
+        " if( IS_ORIONS(pPager) ) sz = 1;",
+    ),
+    (
+        "\n  if( bMmapOk && iFrame==0 ){\n    void *pData = 0;",
+        1,
+        " if( (*ppPage = sqlite3PagerLookup(pPager, pgno))!=0 ) return SQLITE_OK;",
+    ),
+];
+
 fn main() {
     let folder =
         |name| PathBuf::from(env::var_os(name).expect("cargo and libsqlite3-sys name their folders"));
@@ -186,6 +216,8 @@ fn main() {
         &LONG_OPERATIONS,
         &ON_DEMAND,
         &JOURNAL,
+        &VACUUM,
+        &SHARED_PAGES,
     ]
     .concat()
     {

@@ -17,6 +17,9 @@
 /* The steps that it takes to read a value. */
 #define STEPS_OF(MEM) ((MEM)->flags & (MEM_Str|MEM_Blob) ? (MEM)->n : 0)
 
+/* Whether a pager's files belong to the VFS of replicated databases. */
+#define IS_ORIONS(PAGER) (strcmp((PAGER)->pVfs->zName, "orion")==0)
+
 /* A result of jsonMergePatch() that SQLite does not use. */
 #define JSON_MERGE_OVER 99
 

@@ -165,6 +165,39 @@ async fn restores_moves_and_standbys_follow_large_commits() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_large_vacuum_keeps_the_idempotency_keys_of_the_base_and_of_the_overlay() {
+    let root = Root::new().await;
+    let mut site = root.site_with("us", 1, LOW, None).await;
+    site.create("app", 2000).await;
+    site.sql("app", "CREATE TABLE once (n)").await.expect("created");
+    let insert = async |site: &Site, key: &str| {
+        let options = SqlOptions {
+            idempotency_key: Some(key.to_owned()),
+            ..SqlOptions::default()
+        };
+        let app = site.admin().with_database("app");
+        value(&app, "INSERT INTO once VALUES (1) RETURNING n", &options)
+            .await
+            .expect(key);
+    };
+    insert(&site, "stored").await;
+    site.sql("app", GROW).await.expect("grown");
+    insert(&site, "logged").await;
+    let digest = site.sql("app", DIGEST).await.expect("read");
+    site.sql("app", "VACUUM").await.expect("vacuumed");
+    recover(&mut site).await;
+    for key in ["stored", "logged"] {
+        insert(&site, key).await;
+    }
+    assert_eq!(
+        site.sql("app", "SELECT count(*) FROM once").await.expect("read"),
+        Value::Integer(2)
+    );
+    assert_eq!(site.sql("app", DIGEST).await.expect("read"), digest);
+    site.db("verify app").await.expect("sound");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_large_transaction_that_is_refused_leaves_nothing_in_the_cache() {
     let root = Root::new().await;
     let site = root.site_with("us", 1, LOW, None).await;

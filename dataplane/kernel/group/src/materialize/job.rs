@@ -345,13 +345,15 @@ pub(super) async fn resolve(
     resolved.await.map_err(|_| Error::Stopped)?
 }
 
-/// Writes all unexpired records of the snapshot to a base that has none.
+/// Writes the records of the snapshot to a base that has none, without the stored ones that expire before
+/// `from_ms`.
 pub(super) async fn copy_records(
     bases: &Bases,
     snapshot: &Snapshot,
+    from_ms: u64,
     writer: &mut Writer,
 ) -> Result<(), Error> {
-    let mut stored = StoredRecords::of(snapshot, bases.clock().earliest_ms());
+    let mut stored = StoredRecords::of(snapshot, from_ms);
     while let Some(some) = stored.next(bases).await? {
         for record in some {
             (writer.put_record(&record.key, record.expires_at_ms, &record.value)).await?;

@@ -13,7 +13,8 @@
 //! 5. [Confirm](Bases::confirm) the base, so that restores may start from it.
 //!
 //! A restore in place is the same with another [`Start`] in step 2. [`clone_chain`] keeps that step
-//! cheap.
+//! cheap. A commit that replaces every page, as `VACUUM` does, clones nothing, so no merge reads the old
+//! pages.
 //!
 //! INVARIANT: after step 4 the base is deleted only once a committed entry has abandoned its marker, because
 //! a successor may still commit what this leader took for failed. Tested by
@@ -139,12 +140,13 @@ impl LargeCommit<'_> {
     /// which is before the cleanup of a failure.
     pub async fn run(&self, proposing: impl FnOnce(), ended: impl FnOnce(Result<(), Error>)) {
         let (group, database, bases) = (self.group, self.database, &self.group.pages.bases);
+        let replaces_all = matches!(self.start, Start::Present) && self.replaces_all();
         let depth = match self.start {
-            Start::Present => tokio::select! {
+            Start::Present if !replaces_all => tokio::select! {
                 depth = clone_chain::throttle(group, database) => depth,
                 obstacle = self.obstacle() => return ended(Err(obstacle)),
             },
-            Start::Restored(_) => Depth::default(),
+            Start::Present | Start::Restored(_) => Depth::default(),
         };
         // A client waits for these writes, and a merge of the old base would be in vain.
         let _urgent = Urgent::new();
@@ -198,6 +200,14 @@ impl LargeCommit<'_> {
         }
     }
 
+    /// Whether no page of the version before remains. SQLite never uses the page at 1 GiB.
+    fn replaces_all(&self) -> bool {
+        let extent = self.changes.extent();
+        let unused = extent.page_size.and_then(|size| PageNo::at_offset(1 << 30, size));
+        let mut pages = (1..=extent.page_count).filter_map(PageNo::new);
+        pages.all(|no| self.changes.has(no) || Some(no) == unused)
+    }
+
     /// Waits until the commit is cancelled or can no longer be applied.
     async fn obstacle(&self) -> Error {
         let term = self.group.serving_term();
@@ -239,7 +249,14 @@ impl LargeCommit<'_> {
         fail::fail_point!("large_commit::after_marker");
         group.wait_to_write_base().await?;
         let version = before.version.next();
-        let (writer, under) = match &self.start {
+        let (writer, pages_below) = match &self.start {
+            Start::Present if self.replaces_all() => {
+                fail::fail_point!("large_commit::after_clone");
+                let writer = attempt.writer.insert(bases.writer(database.id, base).await?);
+                // The members go on counting the expired records, so they stay.
+                copy_records(bases, &before, 0, writer).await?;
+                (writer, 0)
+            }
             Start::Present => {
                 if let Some(at) = &before.checkpoint {
                     bases.clone_at(at, base).await?;
@@ -248,17 +265,17 @@ impl LargeCommit<'_> {
                 let writer = attempt.writer.insert(bases.writer(database.id, base).await?);
                 // The members go on counting the expired records, so they stay.
                 write_overlay(&group.pages, &before, writer, 0).await?;
-                (writer, &before)
+                (writer, before.extent.page_count)
             }
             Start::Restored(source) => {
                 let started = start_from(&group.pages, source, (database.id, base), version).await?;
                 fail::fail_point!("large_commit::after_clone");
                 let writer = attempt.writer.insert(started);
-                copy_records(bases, &before, writer).await?;
-                (writer, source)
+                copy_records(bases, &before, bases.clock().earliest_ms(), writer).await?;
+                (writer, source.extent.page_count)
             }
         };
-        self.write_pages(under, version, writer).await?;
+        self.write_pages(pages_below, version, writer).await?;
         for record in self.records {
             (writer.put_record(&record.key, record.expires_at_ms, &record.value)).await?;
         }
@@ -278,10 +295,10 @@ impl LargeCommit<'_> {
         Ok(commit)
     }
 
-    /// Writes the changed pages, and deletes those that were cut off.
+    /// Writes the changed pages, and deletes those of the `pages_below` that were cut off.
     async fn write_pages(
         &self,
-        before: &Snapshot,
+        pages_below: u32,
         version: Version,
         writer: &mut Writer,
     ) -> Result<(), Error> {
@@ -310,8 +327,7 @@ impl LargeCommit<'_> {
             stored_bytes.fetch_add((part.len() * page_bytes) as u64, Ordering::Relaxed);
         }
         // A checkpoint may have pages above its count, from an attempt that no entry recorded.
-        let above =
-            self.changes.kept_pages().saturating_add(1)..=before.extent.page_count.max(extent.page_count);
+        let above = self.changes.kept_pages().saturating_add(1)..=pages_below.max(extent.page_count);
         let gone = Vec::from_iter(above.filter_map(PageNo::new).filter(|no| !is_changed(no)));
         Ok(writer.delete_pages(gone).await?)
     }

@@ -87,7 +87,7 @@ fn register_once() -> c_int {
 }
 
 static MAIN: sqlite3_io_methods = sqlite3_io_methods {
-    iVersion: 1,
+    iVersion: 3,
     xClose: Some(main_close),
     xRead: Some(main_read),
     xWrite: Some(main_write),
@@ -104,11 +104,12 @@ static MAIN: sqlite3_io_methods = sqlite3_io_methods {
     xShmLock: None,
     xShmBarrier: None,
     xShmUnmap: None,
-    xFetch: None,
-    xUnfetch: None,
+    xFetch: Some(main_fetch),
+    xUnfetch: Some(main_unfetch),
 };
 
 pub(super) static TEMP: sqlite3_io_methods = sqlite3_io_methods {
+    iVersion: 1,
     xClose: Some(temp_close),
     xRead: Some(temp_read),
     xWrite: Some(temp_write),
@@ -259,6 +260,40 @@ unsafe extern "C" fn main_read(
     let out = unsafe { slice::from_raw_parts_mut(buffer.cast::<u8>(), amount as usize) };
     // SAFETY: called through `MAIN`.
     unsafe { with_main(file, ffi::SQLITE_IOERR_READ, |main| main.read(offset as u64, out)) }
+}
+
+unsafe extern "C" fn main_fetch(
+    file: *mut sqlite3_file,
+    offset: sqlite3_int64,
+    amount: c_int,
+    out: *mut *mut c_void,
+) -> c_int {
+    // SAFETY: called through `MAIN`; `out` is a valid output pointer. The page lives until xUnfetch, and
+    // SQLite never writes to it, because its own VFS maps such pages read-only. It reads past the end only of
+    // a page with a corrupt b-tree, which the checksums and the check of each import rule out.
+    unsafe {
+        *out = ptr::null_mut();
+        with_main(file, ffi::SQLITE_IOERR_READ, |main| {
+            if let Some(page) = main.lend(offset as u64, amount as usize)? {
+                *out = page.as_ptr().cast_mut().cast();
+            }
+            Ok(())
+        })
+    }
+}
+
+unsafe extern "C" fn main_unfetch(
+    file: *mut sqlite3_file,
+    _offset: sqlite3_int64,
+    page: *mut c_void,
+) -> c_int {
+    // SAFETY: called through `MAIN`.
+    unsafe {
+        with_main(file, ffi::SQLITE_IOERR_READ, |main| {
+            main.take_back(page.cast());
+            Ok(())
+        })
+    }
 }
 
 unsafe extern "C" fn main_write(

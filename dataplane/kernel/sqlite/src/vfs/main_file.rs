@@ -24,6 +24,8 @@ pub(super) struct MainFile {
     pinned: Option<Pinned>,
     pending: Option<Pending>,
     spill: Option<Box<Spill>>,
+    /// The pages that SQLite's cursors use in place, once for each use.
+    lent: Vec<Image>,
 }
 
 /// LIMIT: the largest transaction in a group whose format level has no large commits.
@@ -67,6 +69,7 @@ impl MainFile {
             pinned: None,
             pending: None,
             spill: None,
+            lent: Vec::new(),
         }
     }
 
@@ -90,10 +93,7 @@ impl MainFile {
             out.fill(0);
             return Err(ffi::SQLITE_IOERR_SHORT_READ);
         };
-        pinned.reads.update(|reads| reads + 1);
-        if pinned.reads.get().is_multiple_of(READS_BETWEEN_CHECKS) && self.link.ends_reads() {
-            return Err(self.fault(Fault::Interrupted, ffi::SQLITE_INTERRUPT));
-        }
+        self.count_read(pinned)?;
         let mut done = 0;
         // The read covers one page, unless the connection still assumes a different page size.
         while done < out.len() {
@@ -112,11 +112,7 @@ impl MainFile {
                 done += length;
                 continue;
             }
-            let image = pinned
-                .view
-                .page(no)
-                .map_err(|error| self.fault(Fault::Read(error), ffi::SQLITE_IOERR_READ))?;
-            self.link.note_read(no.get());
+            let image = self.page(pinned, no)?;
             if no == PageNo::FIRST {
                 self.link.note_header(&image);
             }
@@ -130,6 +126,53 @@ impl MainFile {
             done += length;
         }
         Ok(())
+    }
+
+    /// `xFetch`: lends a page of the pinned version until [`MainFile::take_back`]. With `None`, SQLite reads
+    /// a copy, as it does in every transaction that writes.
+    pub(super) fn lend(&mut self, offset: u64, bytes: usize) -> Result<Option<&[u8]>, c_int> {
+        let Some(pinned) = self
+            .pinned
+            .as_ref()
+            .filter(|_| self.lock == ffi::SQLITE_LOCK_SHARED)
+        else {
+            return Ok(None);
+        };
+        let size = pinned.extent.page_size.filter(|size| size.len() == bytes);
+        let no = size.and_then(|size| PageNo::at_offset(offset, size));
+        let Some(no) = no.filter(|no| no.get() <= pinned.extent.page_count) else {
+            return Ok(None);
+        };
+        self.count_read(pinned)?;
+        let image = self.page(pinned, no)?;
+        if image.len() != bytes {
+            return Ok(None);
+        }
+        self.lent.push(image);
+        Ok(self.lent.last().map(|image| &image[..]))
+    }
+
+    /// `xUnfetch`. A null address matches no page.
+    pub(super) fn take_back(&mut self, address: *const u8) {
+        if let Some(place) = self.lent.iter().rposition(|image| image.as_ptr() == address) {
+            self.lent.remove(place);
+        }
+    }
+
+    /// Fails if the statement must end.
+    fn count_read(&self, pinned: &Pinned) -> Result<(), c_int> {
+        pinned.reads.update(|reads| reads + 1);
+        match pinned.reads.get().is_multiple_of(READS_BETWEEN_CHECKS) && self.link.ends_reads() {
+            true => Err(self.fault(Fault::Interrupted, ffi::SQLITE_INTERRUPT)),
+            false => Ok(()),
+        }
+    }
+
+    fn page(&self, pinned: &Pinned, no: PageNo) -> Result<Image, c_int> {
+        let image = pinned.view.page(no);
+        let image = image.map_err(|error| self.fault(Fault::Read(error), ffi::SQLITE_IOERR_READ))?;
+        self.link.note_read(no.get());
+        Ok(image)
     }
 
     /// The extent of the pinned version with the spill on top.

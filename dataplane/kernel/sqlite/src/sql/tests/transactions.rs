@@ -406,6 +406,34 @@ fn vacuum_is_one_batch_and_gives_pages_back() {
 }
 
 #[test]
+fn a_vacuum_reads_no_free_page_and_a_refused_one_changes_nothing() {
+    let digest = "SELECT sum(rowid * unicode(hex(a))) FROM t";
+    // The second one outgrows SQLite's cache.
+    for rows in [200, 9000] {
+        let (memory, mut connection) = writer();
+        let fill = format!(
+            "CREATE TABLE gone(a); CREATE TABLE t(a); INSERT INTO gone VALUES (randomblob(40000));
+             WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i+1 FROM n WHERE i<{rows})
+             INSERT INTO t SELECT randomblob(3000) FROM n; DROP TABLE gone"
+        );
+        script(&mut connection, &fill);
+        let before = integer(&mut connection, digest);
+        memory.refuse_next_commit(Refusal::Full);
+        assert_eq!(
+            error(&mut connection, "VACUUM").code(),
+            Code::Sqlite(ffi::SQLITE_FULL)
+        );
+        assert_eq!(integer(&mut connection, digest), before);
+        assert!(integer(&mut connection, "PRAGMA freelist_count") > 5);
+        assert_sound(&mut connection);
+        let mut cold = open_writer(&memory);
+        memory.make_unreadable(PageNo::new(8).expect("a free page"));
+        script(&mut cold, "VACUUM");
+        assert_eq!(integer(&mut cold, "PRAGMA freelist_count"), 0);
+    }
+}
+
+#[test]
 fn incremental_vacuum_runs_to_its_end() {
     let (memory, mut connection) = writer();
     script(
