@@ -12,6 +12,8 @@
 
 use crate::Error;
 use crate::forward::{Relays, Verdict};
+use arc_swap::ArcSwapOption;
+use dashmap::DashMap;
 use orion_api::{Code, DatabaseId, DatabaseName, Epoch, GroupName, Kind, Moment};
 use orion_core::error_chain;
 use orion_core::token_bucket::TokenBucket;
@@ -82,10 +84,10 @@ pub struct Directory {
     reports: Reports,
     local: Arc<Groups>,
     /// Additional CA certificates to trust (PEM).
-    ca: Mutex<Option<String>>,
+    ca: ArcSwapOption<String>,
     routes: Cache<String, Checked<Owned>>,
     misses: Cache<String, Instant>,
-    addresses: Mutex<HashMap<GroupName, Checked<Address>>>,
+    addresses: DashMap<GroupName, Checked<Address>>,
     /// When a request last failed to reach each group.
     unreachable: Mutex<HashMap<GroupName, Instant>>,
     /// By [`Asker`].
@@ -143,10 +145,10 @@ impl Directory {
             reports: chains.reports(fleet),
             chains,
             local,
-            ca: ca.into(),
+            ca: ArcSwapOption::from_pointee(ca),
             routes: Cache::new(ROUTES_MAX),
             misses: Cache::new(MISSES_MAX),
-            addresses: Mutex::default(),
+            addresses: DashMap::new(),
             unreachable: Mutex::default(),
             budgets: [budget(), budget()],
             lookups: Semaphore::new(LOOKUPS_AT_ONCE),
@@ -157,7 +159,7 @@ impl Directory {
 
     /// Replaces the additional CA certificates (PEM).
     pub fn trust(&self, ca: Option<String>) {
-        *self.ca.lock() = ca;
+        self.ca.store(ca.map(Arc::new));
     }
 
     /// Where the requests for a database go. `name` may be its id. `None` unless another server of the fleet
@@ -339,7 +341,7 @@ impl Directory {
     }
 
     fn doubt(&self, to: &Redirect) {
-        if let Some(address) = self.addresses.lock().get_mut(&to.group) {
+        if let Some(mut address) = self.addresses.get_mut(&to.group) {
             address.is_doubted = true;
         }
         if let Some(known) = self.routes.get(name_of(to)).filter(|known| !known.is_doubted) {
@@ -417,7 +419,9 @@ impl Directory {
                 Address::Successor(successor) => group = successor,
                 Address::Outside => break,
                 Address::Url(url) => {
-                    let (id, name, ca) = (owned.id, name.to_owned(), self.ca.lock().clone());
+                    let id = owned.id;
+                    let name = name.to_owned();
+                    let ca = self.ca.load().as_deref().cloned();
                     return Ok(Some(Redirect {
                         id,
                         name,
@@ -432,9 +436,12 @@ impl Directory {
     }
 
     async fn address(&self, group: &GroupName, need: Need) -> Result<Address, Error> {
-        let before = match self.addresses.lock().get_mut(group) {
+        if let Some(known) = self.addresses.get(group).filter(|known| !known.is_due(need)) {
+            return Ok(known.value.clone());
+        }
+        let before = match self.addresses.get_mut(group) {
             Some(known) if !known.is_due(need) => return Ok(known.value.clone()),
-            Some(known) => {
+            Some(mut known) => {
                 known.at = Instant::now();
                 Some(known.clone())
             }
@@ -449,7 +456,7 @@ impl Directory {
         // A lost group may start again, empty, and any group may join.
         let is_doubted = !matches!(address, Address::Url(_));
         let checked = Checked::now(address.clone());
-        (self.addresses.lock()).insert(
+        self.addresses.insert(
             group.clone(),
             Checked {
                 is_doubted,

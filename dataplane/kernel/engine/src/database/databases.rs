@@ -12,6 +12,7 @@ use super::threads::SqlThreads;
 use super::view_scope::{MakeViews, NodeViews};
 use super::{Error, ForwardTo, Options, Redirect};
 use crate::standby::{Readable, Standbys};
+use dashmap::DashMap;
 use futures::future::try_join_all;
 use orion_api::admin::Successor;
 use orion_api::{Code, DatabaseId, Epoch};
@@ -19,8 +20,6 @@ use orion_core::durable;
 use orion_group::group::{self, Group, Groups};
 use orion_sqlite::vfs::Table;
 use orion_sqlite::vfs::TempSpace;
-use parking_lot::Mutex;
-use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -36,7 +35,8 @@ pub struct Databases {
     options: Arc<Options>,
     tasks: TaskTracker,
     counters: Arc<Counters>,
-    open: Mutex<HashMap<Key, Arc<Database>, foldhash::fast::RandomState>>,
+    /// Every request reads this, so it is sharded.
+    open: DashMap<Key, Arc<Database>, foldhash::fast::RandomState>,
     /// Whether [`Databases::take_usage`] is in use, so that a database should stay open for its next call.
     is_metered: AtomicBool,
     views: OnceLock<Arc<Database>>,
@@ -98,7 +98,7 @@ impl Databases {
             options: Arc::new(options),
             tasks,
             counters: Arc::new(counters),
-            open: Mutex::default(),
+            open: DashMap::default(),
             is_metered: AtomicBool::new(false),
             views: OnceLock::new(),
             scoped_views: NodeViews::default(),
@@ -168,14 +168,21 @@ impl Databases {
 
     /// The read-only handle of a standby. A follower that reloads its source's archive has new entries.
     fn open_standby(&self, standby: Readable) -> Arc<Database> {
-        let (key, mut open) = (Key::Standby(standby.entry.id), self.open.lock());
-        if let Some(database) = open.get(&key).filter(|it| Arc::ptr_eq(&it.entry, &standby.entry)) {
-            return Arc::clone(database);
+        let mut replaced = None;
+        let open = || {
+            let database = self.database(Arc::clone(&standby.group), &standby.entry);
+            database.set_standby(standby.clone());
+            database
+        };
+        let mut place = self
+            .open
+            .entry(Key::Standby(standby.entry.id))
+            .or_insert_with(open);
+        if !Arc::ptr_eq(&place.entry, &standby.entry) {
+            replaced = Some(std::mem::replace(&mut *place, open()));
         }
-        let database = self.database(Arc::clone(&standby.group), &standby.entry);
-        database.set_standby(standby);
-        let replaced = open.insert(key, Arc::clone(&database));
-        drop(open);
+        let database = Arc::clone(&place);
+        drop(place);
         if let Some(replaced) = replaced {
             replaced.close_connections();
         }
@@ -184,11 +191,20 @@ impl Databases {
 
     /// The handle of a catalog entry. Each epoch has its own, because a move changes the group.
     pub fn open(&self, group: Arc<Group>, entry: &Arc<group::Database>) -> Arc<Database> {
-        let mut open = self.open.lock();
-        let database = open
-            .entry(Key::Owned(entry.id, entry.epoch))
-            .or_insert_with(|| self.database(group, entry));
-        Arc::clone(database)
+        let key = Key::Owned(entry.id, entry.epoch);
+        if let Some(database) = self.open.get(&key) {
+            return Arc::clone(&database);
+        }
+        Arc::clone(
+            &self
+                .open
+                .entry(key)
+                .or_insert_with(|| self.database(group, entry)),
+        )
+    }
+
+    fn all_open(&self) -> Vec<Arc<Database>> {
+        self.open.iter().map(|database| Arc::clone(&database)).collect()
     }
 
     /// Why no group of this node serves the name.
@@ -323,7 +339,7 @@ impl Databases {
     /// The requests and the CPU time of each database of a group since the last call, if it has had any.
     pub fn take_usage(&self, group: &Group) -> Vec<(DatabaseId, u64, Duration)> {
         self.is_metered.store(true, Ordering::Relaxed);
-        let open: Vec<Arc<Database>> = self.open.lock().values().map(Arc::clone).collect();
+        let open = self.all_open();
         let is_its = |it: &&Arc<Database>| {
             group
                 .catalog
@@ -341,7 +357,7 @@ impl Databases {
 
     /// Databases that are in use.
     pub fn open_count(&self) -> usize {
-        self.open.lock().len()
+        self.open.len()
     }
 
     /// Releases old versions. If connections are scarce, also closes those that have been idle for `time`.
@@ -349,7 +365,7 @@ impl Databases {
         let are_scarce = |count: &AtomicUsize, most: usize| count.load(Ordering::Relaxed) > most / 4 * 3;
         let readers = are_scarce(&self.counters.readers, self.options.readers_node_max);
         let writers = are_scarce(&self.counters.writers, self.options.writers_node_max);
-        let open: Vec<Arc<Database>> = self.open.lock().values().map(Arc::clone).collect();
+        let open = self.all_open();
         for database in open {
             database.queue.catch_up();
             if readers && database.is_unused(time) {
@@ -374,20 +390,18 @@ impl Databases {
             {
                 tracing::warn!("failed to release idle connections and old versions; retrying later");
             }
-            let idle: Vec<Arc<Database>> = {
-                let mut open = self.open.lock();
-                let (are_many, is_metered) =
-                    (open.len() > OPEN_MANY, self.is_metered.load(Ordering::Relaxed));
-                // If the table holds the only reference, the database is unused, and the table's lock keeps
-                // it so.
-                open.extract_if(|_, database| {
-                    let goes_early = are_many && !(is_metered && database.queue.throttle.has_usage());
-                    Arc::strong_count(database) == 1
-                        && database.is_idle(if goes_early { short } else { idle_after })
-                })
-                .map(|(_, database)| database)
-                .collect()
-            };
+            let are_many = self.open.len() > OPEN_MANY;
+            let is_metered = self.is_metered.load(Ordering::Relaxed);
+            let mut idle = Vec::new();
+            // If the table holds the only reference, the database is unused, and the shard's lock keeps it
+            // so.
+            self.open.retain(|_, database| {
+                let goes_early = are_many && !(is_metered && database.queue.throttle.has_usage());
+                let is_idle = Arc::strong_count(database) == 1
+                    && database.is_idle(if goes_early { short } else { idle_after });
+                idle.extend(is_idle.then(|| Arc::clone(database)));
+                !is_idle
+            });
             for database in idle {
                 database.close_connections();
             }

@@ -111,7 +111,7 @@ impl Options {
             merge_requests: 256,
             merge_time: Duration::from_millis(1),
             waiting_max: 10_000,
-            read_threads_max: 8,
+            read_threads_max: orion_core::cores::count().max(8),
             commit_deadline: Duration::from_secs(5),
             // More than a statement needs that can be ended, with its rollback.
             overrun: Duration::from_secs(10),
@@ -124,7 +124,8 @@ impl Options {
             overlay_wait: Duration::from_secs(2),
             streams_max: 1024,
             idle_after: Duration::from_secs(60),
-            idle_readers_max: 8,
+            // Each event loop and each reading thread can have one.
+            idle_readers_max: (2 * orion_core::cores::count()).max(8),
             // About 40 KiB each.
             readers_node_max: 1000,
             writers_node_max: 4000,

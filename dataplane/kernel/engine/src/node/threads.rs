@@ -23,7 +23,7 @@ impl Threads {
     /// Raft's runtime, so that a heartbeat never waits behind queries. It has few threads, because an entry
     /// passes through a dozen tasks and each thread switch costs more than the task itself.
     pub(super) fn of_raft() -> io::Result<Threads> {
-        let mut builder = cores::runtime("orion-raft", (cores::count() / 4).clamp(1, 4));
+        let mut builder = cores::runtime("orion-raft", (cores::count() / 4).max(1));
         builder.event_interval(RAFT_TASKS_BETWEEN_EVENTS);
         Ok(Threads(Some(builder.build()?)))
     }

@@ -31,7 +31,7 @@ pub struct Standbys {
 }
 
 /// A standby that answers reads.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Readable {
     /// The group that holds the standby.
     pub(crate) group: Arc<Group>,

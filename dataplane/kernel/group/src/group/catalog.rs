@@ -5,6 +5,7 @@ use super::database::{Database, State};
 use super::moves::{Destination, Moves};
 use super::objects::Objects;
 use super::parts::Parts;
+use dashmap::DashMap;
 use foldhash::fast::RandomState;
 use orion_api::admin::{Durability, Timings};
 use orion_api::{DatabaseId, DatabaseName};
@@ -14,7 +15,7 @@ use parking_lot::{Mutex, RwLock};
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::ops::Bound;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use tokio::sync::{Notify, watch};
 
 /// LIMIT: the entries in a group's page version indexes, about 30 bytes each. Without a limit, every page
@@ -25,7 +26,10 @@ const VERSION_INDEX_MAX: u64 = 500_000;
 #[derive(Debug, Default)]
 pub struct Catalog {
     databases: RwLock<HashMap<DatabaseId, Arc<Database>, RandomState>>,
-    names: RwLock<HashMap<DatabaseName, DatabaseId, RandomState>>,
+    /// The entries of `databases` that hold their names. Every request reads this, so it is sharded.
+    names: DashMap<DatabaseName, Arc<Database>, RandomState>,
+    /// The length of `names`, which would take all its locks.
+    served: AtomicUsize,
     /// All databases, sorted by [`place`].
     listed: RwLock<BTreeMap<String, Arc<Database>>>,
     /// The entries of `databases` that have given up their names. Periodic work on them must not scan all.
@@ -127,13 +131,12 @@ impl Catalog {
 
     /// A served database by name.
     pub fn find(&self, name: &str) -> Option<Arc<Database>> {
-        let id = *self.names.read().get(name)?;
-        self.get(id)
+        self.names.get(name).map(|database| Arc::clone(&database))
     }
 
     /// The number of served databases.
     pub fn served(&self) -> usize {
-        self.names.read().len()
+        self.served.load(Ordering::Relaxed)
     }
 
     /// Whether iterating over all databases and tombstones takes milliseconds.
@@ -296,26 +299,43 @@ impl Catalog {
         // Lock `listed` first: its readers can hold it for long, and lookups must keep working during that
         // wait. Only the state machine takes several of these locks.
         let mut listed = self.listed.write();
-        let is_new = insert(
-            &mut self.databases.write(),
-            &mut self.names.write(),
-            &mut listed,
-            Arc::clone(&database),
-        );
-        if is_new {
-            self.index_tombstone(&database);
-            self.note_acting(&database);
+        let mut databases = self.databases.write();
+        let holds_name = database.holds_name();
+        if databases.contains_key(&database.id) || (holds_name && self.names.contains_key(&database.name)) {
+            return false;
         }
-        is_new
+        listed.insert(place(&database.name, database.id), Arc::clone(&database));
+        databases.insert(database.id, Arc::clone(&database));
+        self.index_name(&database);
+        drop(databases);
+        self.index_tombstone(&database);
+        self.note_acting(&database);
+        true
+    }
+
+    fn index_name(&self, database: &Arc<Database>) {
+        if !database.holds_name() {
+            self.remove_name(database);
+        } else if self
+            .names
+            .insert(database.name.clone(), Arc::clone(database))
+            .is_none()
+        {
+            self.served.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    fn remove_name(&self, database: &Database) {
+        let removed = self
+            .names
+            .remove_if(&database.name, |_, holder| holder.id == database.id);
+        self.served.fetch_sub(removed.iter().len(), Ordering::Relaxed);
     }
 
     /// The name of a dropped database may be given to another.
     pub(super) fn release_name(&self, database: &Database) {
         self.tombstones.lock().insert(database.id);
-        let mut names = self.names.write();
-        if names.get(&database.name) == Some(&database.id) {
-            names.remove(&database.name);
-        }
+        self.remove_name(database);
     }
 
     /// Subscribes to the steps of moves and to changes of the placement settings.
@@ -343,13 +363,11 @@ impl Catalog {
 
     fn attach_own(&self, database: Arc<Database>) {
         let mut listed = self.listed.write();
-        let (mut databases, mut names) = (self.databases.write(), self.names.write());
+        let mut databases = self.databases.write();
         self.count(&database.published.load());
         self.mark(database.id, false);
         self.index_tombstone(&database);
-        if database.holds_name() {
-            names.insert(database.name.clone(), database.id);
-        }
+        self.index_name(&database);
         listed.insert(place(&database.name, database.id), Arc::clone(&database));
         if let Some(earlier) = databases.insert(database.id, database) {
             // Requests that hold it look the name up again.
@@ -395,10 +413,10 @@ impl Catalog {
     }
 
     fn replace_own(&self, arrived: Vec<Arc<Database>>) {
-        // Lookups wait on these locks, so they never miss a database that exists before and after.
-        let (mut databases, mut names) = (self.databases.write(), self.names.write());
+        // A lookup never misses a database that exists before and after: one by id waits on this lock, and a
+        // name is replaced in one step.
+        let mut databases = self.databases.write();
         let mut known = std::mem::take(&mut *databases);
-        names.clear();
         let mut listed = self.listed.write();
         listed.clear();
         self.dirty.lock().clear();
@@ -427,8 +445,17 @@ impl Catalog {
                 self.mark(database.id, true);
             }
             self.index_tombstone(&database);
-            insert(&mut databases, &mut names, &mut listed, database);
+            if database.holds_name() {
+                self.index_name(&database);
+            }
+            listed.insert(place(&database.name, database.id), Arc::clone(&database));
+            databases.insert(database.id, database);
         }
+        self.names.retain(|_, holder| {
+            let current = databases.get(&holder.id);
+            current.is_some_and(|current| Arc::ptr_eq(current, holder) && current.holds_name())
+        });
+        self.served.store(self.names.len(), Ordering::Relaxed);
         // A database that the snapshot lacks is gone permanently, and its open connections must see that.
         for stopped in known.into_values() {
             *stopped.state.write() = State::Dropped { at_ms: 0 };
@@ -440,22 +467,4 @@ impl Catalog {
 /// sorts before every character that a name may contain.
 pub fn place(name: &DatabaseName, id: DatabaseId) -> String {
     format!("{name},{id}")
-}
-
-fn insert(
-    databases: &mut HashMap<DatabaseId, Arc<Database>, RandomState>,
-    names: &mut HashMap<DatabaseName, DatabaseId, RandomState>,
-    listed: &mut BTreeMap<String, Arc<Database>>,
-    database: Arc<Database>,
-) -> bool {
-    let holds_name = database.holds_name();
-    if databases.contains_key(&database.id) || (holds_name && names.contains_key(&database.name)) {
-        return false;
-    }
-    if holds_name {
-        names.insert(database.name.clone(), database.id);
-    }
-    listed.insert(place(&database.name, database.id), Arc::clone(&database));
-    databases.insert(database.id, database);
-    true
 }

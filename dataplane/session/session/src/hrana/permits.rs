@@ -1,17 +1,19 @@
 //! Limits the number of connections for each database and for the node. [`ConnectionPermits`] is used both
 //! for the SQLite connections of streams and for client connections with a request in progress.
 
+use dashmap::{DashMap, Entry};
 use orion_api::{Code, DatabaseId};
-use orion_core::memory_pool::Tally;
-use parking_lot::Mutex;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
-/// The counters.
+/// The counters. Every request changes them, so no lock covers all databases.
 #[derive(Clone)]
-pub struct ConnectionPermits(Arc<Mutex<Counts>>);
+pub struct ConnectionPermits(Arc<Counts>);
 
 struct Counts {
-    taken: Tally,
+    total: AtomicUsize,
+    /// A database without a permit has no entry.
+    taken: DashMap<DatabaseId, usize, foldhash::fast::RandomState>,
     per_database: usize,
     per_node: usize,
 }
@@ -46,24 +48,28 @@ impl Full {
 impl ConnectionPermits {
     /// Creates the counters with these limits.
     pub fn new(per_node: usize, per_database: usize) -> ConnectionPermits {
-        ConnectionPermits(Arc::new(Mutex::new(Counts {
-            taken: Tally::default(),
+        ConnectionPermits(Arc::new(Counts {
+            total: AtomicUsize::new(0),
+            taken: DashMap::default(),
             per_database,
             per_node,
-        })))
+        }))
     }
 
     /// Takes a permit for one more connection of a database.
     pub fn take(&self, database: DatabaseId) -> Result<ConnectionPermit, Full> {
-        let mut counts = self.0.lock();
-        let (total, taken) = (counts.taken.all() as usize, counts.taken.of(database) as usize);
-        if total >= counts.per_node {
-            return Err(Full::Node(total));
+        let counts = &*self.0;
+        let entry = counts.taken.entry(database);
+        let taken = match &entry {
+            Entry::Occupied(taken) => *taken.get(),
+            Entry::Vacant(_) => 0,
+        };
+        let add = |total| (total < counts.per_node && taken < counts.per_database).then_some(total + 1);
+        match counts.total.fetch_update(Relaxed, Relaxed, add) {
+            Ok(_) => *entry.or_default() += 1,
+            Err(total) if total >= counts.per_node => return Err(Full::Node(total)),
+            Err(_) => return Err(Full::Database(taken)),
         }
-        if taken >= counts.per_database {
-            return Err(Full::Database(taken));
-        }
-        counts.taken.add(Some(database), 1);
         Ok(ConnectionPermit {
             permits: self.clone(),
             database,
@@ -72,13 +78,18 @@ impl ConnectionPermits {
 
     /// Connections held in all.
     pub fn total(&self) -> usize {
-        self.0.lock().taken.all() as usize
+        self.0.total.load(Relaxed)
     }
 }
 
 impl Drop for ConnectionPermit {
     fn drop(&mut self) {
-        self.permits.0.lock().taken.remove(Some(self.database), 1);
+        let counts = &self.permits.0;
+        counts.taken.remove_if_mut(&self.database, |_, taken| {
+            *taken -= 1;
+            *taken == 0
+        });
+        counts.total.fetch_sub(1, Relaxed);
     }
 }
 
