@@ -28,9 +28,11 @@ pub static MYSQL: Traffic = Traffic::named("mysql");
 pub static REDIS: Traffic = Traffic::named("redis");
 /// The gRPC port.
 pub static GRPC: Traffic = Traffic::named("grpc");
+/// The streams on which other groups relay requests. Those requests count as HTTP too.
+pub static RELAY: Traffic = Traffic::named("relay");
 
 /// All protocols.
-pub static ALL: [&Traffic; 6] = [&HTTP, &WEBSOCKET, &POSTGRES, &MYSQL, &REDIS, &GRPC];
+pub static ALL: [&Traffic; 7] = [&HTTP, &WEBSOCKET, &POSTGRES, &MYSQL, &REDIS, &GRPC, &RELAY];
 
 /// Counts as a connection until it is dropped.
 #[derive(Debug)]

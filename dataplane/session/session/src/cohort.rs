@@ -44,24 +44,27 @@ pub async fn stage<T>(mut work: Pin<&mut impl Future<Output = T>>) -> T {
     done
 }
 
-/// Moves this task to the back of the run queue. `yield_now` would also wait until the event loop has polled
-/// the sockets, which is a system call.
 async fn let_others_catch_up() {
     // A forwarded request has no connection here. It runs on a work-stealing runtime, where yielding would
     // wake another thread.
     if contention::is_uncontended() || BETWEEN_STAGES.try_with(|between| between.set(true)).is_err() {
         return;
     }
+    go_to_back().await;
+    take_between_stages();
+}
+
+/// Moves this task to the back of the run queue. `yield_now` would also wait until the event loop has polled
+/// the sockets, which is a system call.
+pub(crate) fn go_to_back() -> impl Future<Output = ()> {
     let mut has_yielded = false;
-    poll_fn(|context| {
+    poll_fn(move |context| {
         if std::mem::replace(&mut has_yielded, true) {
             return Poll::Ready(());
         }
         context.waker().wake_by_ref();
         Poll::Pending
     })
-    .await;
-    take_between_stages();
 }
 
 /// Whether the current connection's request is waiting for its cohort. True at most once for each wait.

@@ -151,6 +151,12 @@ pub async fn resume() {
 }
 
 impl Scheduler {
+    /// The scheduler of the current connection, or a new one outside of a connection.
+    pub fn current() -> Scheduler {
+        let current = CONNECTION.try_with(|connection| connection.scheduler.clone());
+        current.unwrap_or_default()
+    }
+
     /// Runs a connection whose requests this scheduler admits.
     pub async fn serve<T>(self, mut serving: Pin<&mut impl Future<Output = T>>) -> T {
         let timed = poll_fn(|context| {

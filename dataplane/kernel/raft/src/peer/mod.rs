@@ -39,6 +39,7 @@ mod tls;
 mod transport;
 pub mod wire;
 
+pub use batch::take_if_small;
 pub use connect::Caller;
 pub use counters::Counters;
 pub use forward::{ForwardError, Forwarded, NotDone, OF_CONNECTION, forward_request};

@@ -44,6 +44,8 @@ pub(super) type Whole = (Bytes, Reservation);
 /// A request body on its way to the handler.
 pub(super) struct Arrival {
     body: Option<Body>,
+    /// The body of a simple request, in place of `body`. It is too small to need a reservation.
+    small: Option<Bytes>,
     kept: Kept,
     /// The body's reservation, handed back if the request failed locally.
     pub(super) reservation: Option<Reservation>,
@@ -77,9 +79,30 @@ impl Arrival {
         Arrival::new(body, Kept::Here(None))
     }
 
+    /// Wraps the body of a simple request, which may have to be forwarded.
+    pub(super) fn simple(bytes: Bytes) -> Arrival {
+        Arrival {
+            body: None,
+            small: Some(bytes),
+            kept: Kept::Here(None),
+            reservation: None,
+        }
+    }
+
+    /// Takes the body of a simple request, unless a limit may apply to it.
+    pub(super) fn take_small(&mut self, reading: &Reading<'_>) -> Option<Whole> {
+        let bytes = self
+            .small
+            .take_if(|bytes| bytes.len() as u64 <= reading.bytes_max)?;
+        let mut reservation = Reservation::for_database(reading.pool, reading.database);
+        reservation.cover(bytes.len() as u64);
+        Some((bytes, reservation))
+    }
+
     fn new(body: Body, kept: Kept) -> Arrival {
         Arrival {
             body: Some(body),
+            small: None,
             kept,
             reservation: None,
         }
@@ -95,7 +118,8 @@ impl Arrival {
         if let Kept::By(replay) = &self.kept {
             replay.leave_to_reader();
         }
-        self.body.take().unwrap_or_default()
+        let small = self.small.take().map(Body::from);
+        small.or(self.body.take()).unwrap_or_default()
     }
 
     /// Keeps the complete body for forwarding. A [`Replay`] outlives the caller, so it takes over the
@@ -113,6 +137,9 @@ impl Arrival {
 
     /// Returns the whole body for forwarding, or `None` if it was only partly read.
     pub(super) fn whole(self, pool: &Arc<MemoryPool>) -> Option<Replay> {
+        if let Some(bytes) = self.small {
+            return Some(Replay::of_whole(pool, bytes, Reservation::of(pool)));
+        }
         match (self.kept, self.reservation) {
             (Kept::Here(Some(bytes)), Some(reservation)) => Some(Replay::of_whole(pool, bytes, reservation)),
             _ => self.body.map(|body| Replay::new(pool, body)),

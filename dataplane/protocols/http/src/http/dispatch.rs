@@ -5,20 +5,22 @@
 //! and the bodies, which is a significant part of the cost of a point query.
 
 use super::body::Arrival;
-use super::connections::SharedRoutes;
+use super::connections::{Answered, RelayStreams, SharedRoutes};
 use super::cors;
-use super::forward::{Here, Recorded};
+use super::forward::{Attempted, Here, Recorded};
 use super::fragile::Fragile;
 use super::observe::Observer;
+use super::pipeline::JsonReply;
 use super::push;
 use super::replay::Replay;
 use super::state::Http;
-use super::status::code_of;
+use super::status::{HttpError, code_of};
 use super::{dry_runs, pipeline, resolve, socket};
 use crate::hrana::Databases;
 use axum::Router;
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use http::request::Parts;
@@ -27,6 +29,7 @@ use orion_core::traffic;
 use orion_session::Gateway;
 use orion_session::fair_queue::Scheduler;
 use orion_session::forward::{Attempts, Leaders, Relays};
+use orion_session::observe::current;
 use std::net::IpAddr;
 use std::pin::pin;
 use std::sync::Arc;
@@ -40,6 +43,7 @@ pub struct Dispatcher<D: Databases> {
     gateway: Gateway<D>,
     /// `None` unless traces or the audit log are enabled.
     observer: Option<Arc<Observer>>,
+    relay_streams: RelayStreams,
 }
 
 impl<D: Databases> Dispatcher<D> {
@@ -73,6 +77,7 @@ impl<D: Databases> Dispatcher<D> {
             here,
             gateway,
             observer,
+            relay_streams: RelayStreams::default(),
         })
     }
 
@@ -86,17 +91,39 @@ impl<D: Databases> Dispatcher<D> {
         &self.gateway
     }
 
-    /// Whether a request whose local attempt returned `response` must be forwarded or retried.
-    fn must_forward(&self, response: &Response) -> bool {
-        self.gateway.forwarder().is_needed(&Recorded::verdict(response))
+    /// Whether a request must be forwarded or retried after its local attempt.
+    fn must_forward(&self, attempted: &Attempted) -> bool {
+        self.gateway.forwarder().is_needed(&Recorded::verdict(attempted))
     }
 
     /// Forwards or retries such a request, and returns the final response.
-    async fn forward(&self, parts: &Parts, replay: &Replay, response: Response) -> Response {
+    async fn forward(&self, parts: &Parts, replay: &Replay, attempted: Attempted) -> Response {
         let here = &self.here;
         let request = Recorded { here, parts, replay };
-        // Box this rare and large future, which would otherwise enlarge the state of every connection.
-        Box::pin(self.gateway.forwarder().forward(&request, response)).await
+        // Box this large future, which would otherwise enlarge the state of every connection.
+        let forwarded = Box::pin(self.gateway.forwarder().forward(&request, attempted)).await;
+        forwarded.unwrap_or_else(IntoResponse::into_response)
+    }
+
+    /// Returns the final response to a pipeline that has failed on this node.
+    async fn after_failure(&self, parts: &Parts, body: Arrival, error: HttpError) -> Response {
+        let attempted = Err(error);
+        let replay = self
+            .must_forward(&attempted)
+            .then(|| body.whole(&self.http.bodies));
+        match replay.flatten() {
+            Some(replay) => self.forward(parts, &replay, attempted).await,
+            None => attempted.unwrap_or_else(IntoResponse::into_response),
+        }
+    }
+
+    fn count_error(&self, response: &Response) {
+        if !response.status().is_success()
+            && let Some(code) = code_of(response)
+        {
+            self.http.errors.count(code);
+            traffic::HTTP.error();
+        }
     }
 
     /// Handles a plain pipeline without the router, and forwards it if necessary. Any other request is handed
@@ -119,15 +146,12 @@ impl<D: Databases> Dispatcher<D> {
             },
         };
         let mut body = Arrival::anywhere(body);
-        let answer = pipeline::answer(&self.http, name.as_deref(), &parts, &mut body).await;
-        let response = answer.unwrap_or_else(IntoResponse::into_response);
-        if !self.must_forward(&response) {
-            return Ok(response);
-        }
-        Ok(match body.whole(&self.http.bodies) {
-            Some(replay) => self.forward(&parts, &replay, response).await,
-            None => response,
-        })
+        Ok(
+            match pipeline::answer(&self.http, name.as_deref(), &parts, &mut body).await {
+                Ok(reply) => reply.into_response(),
+                Err(error) => self.after_failure(&parts, body, error).await,
+            },
+        )
     }
 
     /// The routes for the requests that other nodes forward. Those are never forwarded again, and wait in a
@@ -154,13 +178,17 @@ impl<D: Databases> Dispatcher<D> {
             return response;
         };
         let answer = pipeline::answer(&self.http, name, &parts, &mut Arrival::of(&parts, body)).await;
-        answer.unwrap_or_else(IntoResponse::into_response)
+        answer.map_or_else(IntoResponse::into_response, JsonReply::into_response)
     }
 
-    /// Opens a WebSocket, or handles a request through the router and forwards it if necessary.
+    /// Opens a WebSocket or a relay stream, or handles a request through the router and forwards it if
+    /// necessary.
     async fn route(self: &Arc<Self>, request: Request<Body>) -> Response {
         if socket::is_handshake(&request) {
             return socket::accept(self, request.into_parts().0).unwrap_or_else(IntoResponse::into_response);
+        }
+        if RelayStreams::is_handshake(&request) {
+            return self.relay_streams.accept(Arc::clone(self), current::client());
         }
         Box::pin(self.through_router(request)).await
     }
@@ -168,10 +196,10 @@ impl<D: Databases> Dispatcher<D> {
     async fn through_router(&self, request: Request<Body>) -> Response {
         let (parts, body) = request.into_parts();
         let (here, parts, replay) = (&self.here, &parts, &Replay::new(&self.http.bodies, body));
-        let response = Recorded { here, parts, replay }.run_here().await;
-        match self.must_forward(&response) {
-            true => self.forward(parts, replay, response).await,
-            false => response,
+        let attempted = Recorded { here, parts, replay }.run_here().await;
+        match self.must_forward(&attempted) {
+            true => self.forward(parts, replay, attempted).await,
+            false => attempted.unwrap_or_else(IntoResponse::into_response),
         }
     }
 
@@ -221,12 +249,7 @@ impl<D: Databases> Dispatcher<D> {
                 self.other(request).await
             }
         };
-        if !response.status().is_success()
-            && let Some(code) = code_of(&response)
-        {
-            self.http.errors.count(code);
-            traffic::HTTP.error();
-        }
+        self.count_error(&response);
         match fragile {
             Some(fragile) => Box::pin(fragile.adapt(response)).await,
             None => response,
@@ -235,6 +258,26 @@ impl<D: Databases> Dispatcher<D> {
 }
 
 impl<D: Databases> SharedRoutes for Dispatcher<D> {
+    fn takes_simple(&self, head: &Parts) -> bool {
+        self.observer.is_none()
+            && pipeline::path_of(&head.method, head.uri.path()).is_some()
+            && !head.headers.contains_key(header::ORIGIN)
+    }
+
+    async fn handle_simple(&self, head: &Parts, body: Bytes) -> Answered {
+        traffic::HTTP.request();
+        let name = pipeline::path_of(&head.method, head.uri.path()).flatten();
+        let mut body = Arrival::simple(body);
+        match pipeline::answer(&self.http, name, head, &mut body).await {
+            Ok(reply) => reply.into_answered(),
+            Err(error) => {
+                let response = self.after_failure(head, body, error).await;
+                self.count_error(&response);
+                Answered::Other(response)
+            }
+        }
+    }
+
     fn reject(&self, request: &Request<()>, refusal: Response) -> BoxFuture<'static, Response> {
         match Fragile::of(request) {
             Some(fragile) => fragile.adapt(refusal).boxed(),

@@ -10,20 +10,26 @@ use super::replay::Replay;
 use super::resolve::{self, DATABASE_ID, NAMESPACE, NAMESPACE_BIN};
 use super::status::{HttpError, code_of};
 use axum::Router;
-use axum::body::Body;
+use axum::body::{Body, to_bytes};
 use axum::response::{IntoResponse, Response};
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, Request, StatusCode, header};
 use orion_api::{Code, client};
+use orion_core::memory_pool::GRAIN;
 use orion_raft::peer::{ForwardError, Link, NotDone, OF_CONNECTION, Redirect, forward_request};
 use orion_session::forward::{Attempts, Relays, Verdict};
 use orion_session::observe::current;
 use orion_session::{Error, fields, is_host_of};
 use std::convert::Infallible;
+use std::time::Duration;
+use tokio::time::timeout;
 use tower::ServiceExt;
 
 /// Counts the groups that have forwarded a request.
 const HOPS: HeaderName = HeaderName::from_static(fields::HOPS);
+
+/// A small body that takes longer is relayed as it arrives.
+const SMALL_BODY_WAIT: Duration = Duration::from_millis(100);
 
 /// This node's routes, and its connections to other groups.
 pub(super) struct Here {
@@ -41,10 +47,22 @@ pub(super) struct Recorded<'a> {
     pub(super) replay: &'a Replay,
 }
 
-impl Attempts for Recorded<'_> {
-    type Reply = Response;
+/// The result of an attempt. An error becomes a response only if it is final.
+pub(super) type Attempted = Result<Response, HttpError>;
 
-    fn verdict(response: &Response) -> Verdict {
+impl Attempts for Recorded<'_> {
+    type Reply = Attempted;
+
+    fn verdict(attempted: &Attempted) -> Verdict {
+        let response = match attempted {
+            Ok(response) => response,
+            Err(error) => {
+                return Verdict {
+                    elsewhere: error.elsewhere.clone(),
+                    ..Verdict::of_status(error.status().as_u16(), Some(error.code))
+                };
+            }
+        };
         if response.status().is_success() {
             return Verdict::default();
         }
@@ -55,30 +73,37 @@ impl Attempts for Recorded<'_> {
         }
     }
 
-    fn refusal(error: Error) -> Response {
-        HttpError::from(error).into_response()
+    fn refusal(error: Error) -> Attempted {
+        Err(error.into())
     }
 
-    async fn run_here(&self) -> Response {
-        self.run(&self.here.routes).await
+    async fn run_here(&self) -> Attempted {
+        Ok(self.run(&self.here.routes).await)
     }
 
-    async fn send(&self, link: &Link) -> Result<Response, ForwardError> {
+    async fn send(&self, link: &Link) -> Result<Attempted, ForwardError> {
         let Some(body) = self.replay.while_kept() else {
-            return Ok(pool_exhausted());
+            return Ok(Err(pool_exhausted()));
         };
         let reply = forward_request(link, self.again(body)).await?;
         let was_cut_off = reply.status() == StatusCode::BAD_REQUEST && self.replay.is_forgotten();
-        Ok(if was_cut_off { pool_exhausted() } else { reply })
+        Ok(if was_cut_off {
+            Err(pool_exhausted())
+        } else {
+            Ok(reply)
+        })
     }
 
-    async fn relay(&self, to: &Redirect, hops: u8) -> Result<Response, client::Error> {
+    async fn relay(&self, to: &Redirect, hops: u8) -> Result<Attempted, client::Error> {
+        if !self.replay.is_reserved() {
+            Box::pin(self.read_if_small()).await;
+        }
         let Some(request) = self.relayed(to, hops) else {
-            return Ok(pool_exhausted());
+            return Ok(Err(pool_exhausted()));
         };
         let mut reply = self.here.relays.send(to, request).await?;
         if !reply.status().is_success() && self.replay.is_forgotten() {
-            return Ok(pool_exhausted());
+            return Ok(Err(pool_exhausted()));
         }
         let headers = reply.headers_mut();
         for name in OF_CONNECTION {
@@ -88,7 +113,7 @@ impl Attempts for Recorded<'_> {
         if resolve::host(&self.parts.headers).is_some_and(|host| is_host_of(host, &to.name)) {
             headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
         }
-        Ok(reply)
+        Ok(Ok(reply))
     }
 
     async fn may_write(&self) -> bool {
@@ -107,9 +132,21 @@ impl Attempts for Recorded<'_> {
 }
 
 impl Recorded<'_> {
+    /// Reads a small body that arrives just after its head, so that the request can go over a relay stream.
+    async fn read_if_small(&self) {
+        let length = self.parts.headers.get(header::CONTENT_LENGTH);
+        let length = length.and_then(|length| length.to_str().ok()?.parse::<u64>().ok());
+        if length.is_some_and(|length| length <= GRAIN)
+            && let Some(body) = self.replay.body()
+            && let Ok(Ok(bytes)) = timeout(SMALL_BODY_WAIT, to_bytes(body, GRAIN as usize)).await
+        {
+            self.replay.set_small(bytes);
+        }
+    }
+
     async fn run(&self, routes: &Router) -> Response {
         let Some(body) = self.replay.body() else {
-            return pool_exhausted();
+            return pool_exhausted().into_response();
         };
         let mut request = self.again(body);
         request.extensions_mut().insert(self.replay.clone());
@@ -176,9 +213,9 @@ fn may_be_repeated(parts: &Parts) -> bool {
 }
 
 /// The error for a request whose body could not be kept in memory for forwarding.
-fn pool_exhausted() -> Response {
+fn pool_exhausted() -> HttpError {
     let message = "this node has no memory left to buffer the request for forwarding; nothing was done";
-    HttpError::new(Code::Overloaded, message).into_response()
+    HttpError::new(Code::Overloaded, message)
 }
 
 #[cfg(test)]

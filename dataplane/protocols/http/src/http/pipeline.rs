@@ -1,6 +1,7 @@
 //! The handler of `POST /v2/pipeline`, `POST /v3/pipeline` and `POST /v3-protobuf/pipeline`.
 
 use super::body::Arrival;
+use super::connections::Answered;
 use super::headers::{self, Asked};
 use super::path::InPath;
 use super::state::{Admitted, Http, json, malformed, parse};
@@ -54,7 +55,8 @@ pub(super) async fn run<D: Databases>(
     request: Request,
 ) -> Result<Response, HttpError> {
     let (parts, body) = request.into_parts();
-    answer(&http, path.as_deref(), &parts, &mut Arrival::of(&parts, body)).await
+    let answered = answer(&http, path.as_deref(), &parts, &mut Arrival::of(&parts, body)).await;
+    answered.map(JsonReply::into_response)
 }
 
 pub(super) async fn run_protobuf<D: Databases>(
@@ -134,7 +136,7 @@ pub(super) async fn answer<D: Databases>(
     path: Option<&str>,
     parts: &Parts,
     body: &mut Arrival,
-) -> Result<Response, HttpError> {
+) -> Result<JsonReply, HttpError> {
     let decode = |body: &[u8], options: &mut RequestOptions| {
         options.fetches_rows = headers::fetches_rows(&parts.headers);
         parse(body, "a pipeline")
@@ -145,7 +147,7 @@ pub(super) async fn answer<D: Databases>(
         http.envelope(&answer, &admitted),
     );
     // A `PipelineReply`, without copies.
-    write_reply(answer.share, "application/json", |buffer| {
+    let text = write_text(&answer.share, |buffer| {
         buffer.extend_from_slice(br#"{"baton":"#);
         json(buffer, &answer.baton)?;
         buffer.extend_from_slice(br#","base_url":"#);
@@ -165,7 +167,32 @@ pub(super) async fn answer<D: Databases>(
         write_envelope(buffer, &envelope);
         buffer.push(b'}');
         Ok(())
+    })?;
+    Ok(JsonReply {
+        text,
+        reservation: answer.share,
     })
+}
+
+/// The reply to a pipeline that has run.
+pub(super) struct JsonReply {
+    text: Vec<u8>,
+    /// It covers the results.
+    reservation: Reservation,
+}
+
+impl JsonReply {
+    pub(super) fn into_response(self) -> Response {
+        reply_of(self.text, self.reservation, "application/json")
+    }
+
+    pub(super) fn into_answered(mut self) -> Answered {
+        self.reservation.cover(self.text.len() as u64);
+        match self.reservation.is_free() {
+            true => Answered::Json(self.text),
+            false => Answered::Other(self.into_response()),
+        }
+    }
 }
 
 /// Estimates the memory of a parsed request, in units of one request or batch step.
@@ -201,10 +228,21 @@ pub(super) fn write_reply(
     content_type: &'static str,
     write: impl FnOnce(&mut Vec<u8>) -> Result<(), HttpError>,
 ) -> Result<Response, HttpError> {
+    Ok(reply_of(
+        write_text(&reservation, write)?,
+        reservation,
+        content_type,
+    ))
+}
+
+fn write_text(
+    reservation: &Reservation,
+    write: impl FnOnce(&mut Vec<u8>) -> Result<(), HttpError>,
+) -> Result<Vec<u8>, HttpError> {
     let mut buffer = Vec::with_capacity(REPLY_BYTES);
     // Only large results have a reservation.
     contention::block_in_place_if(!reservation.is_free(), || write(&mut buffer))?;
-    Ok(reply_of(buffer, reservation, content_type))
+    Ok(buffer)
 }
 
 #[cfg(test)]

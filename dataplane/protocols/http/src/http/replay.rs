@@ -110,6 +110,12 @@ impl Replay {
         (recording.is_reserved, recording.is_forgotten) = (true, false);
     }
 
+    /// The same for a body that is too small to need a reservation.
+    pub(super) fn set_small(&self, bytes: Bytes) {
+        let none = self.0.lock().reservation.another();
+        self.set_whole(bytes, none);
+    }
+
     /// Whether the body is [complete and reserved](Replay::of_whole).
     pub(super) fn is_reserved(&self) -> bool {
         self.0.lock().is_reserved

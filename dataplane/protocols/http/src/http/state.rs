@@ -238,13 +238,18 @@ impl<D: Databases> Http<D> {
             pool: counts_nothing.as_ref().unwrap_or(&self.bodies),
             database: Some(admitted.database.id()),
         };
-        let mut read = pin!(reading.read(&parts.headers, body.read()));
-        let (bytes, reservation) = match read.as_mut().now_or_never() {
-            Some(whole) => whole?,
+        let (bytes, reservation) = match body.take_small(&reading) {
+            Some(whole) => whole,
             None => {
-                let whole = read.await?;
-                self.admit_again(&mut admitted, &parts.headers)?;
-                whole
+                let mut read = pin!(reading.read(&parts.headers, body.read()));
+                match read.as_mut().now_or_never() {
+                    Some(whole) => whole?,
+                    None => {
+                        let whole = read.await?;
+                        self.admit_again(&mut admitted, &parts.headers)?;
+                        whole
+                    }
+                }
             }
         };
         (admitted.body_reservation, admitted.asked.options.body_bytes) = (reservation, bytes.len() as u64);

@@ -18,6 +18,8 @@
 //! socket) and `served` (between hyper and the routes) detect the phase changes. `accept` admits connections,
 //! and `load_shedding` rejects those over the limit. A WebSocket reports its phases itself (`upgrade`).
 //!
+//! A small request that has arrived whole takes the `straight` path, and hyper serves all others.
+//!
 //! Each connection runs on one of several event loops (`loops`). A single client that sends requests back to
 //! back is served with busy polling (`busy_poll`).
 //!
@@ -33,12 +35,17 @@
 
 mod accept;
 mod busy_poll;
+#[cfg(test)]
+mod fixture;
 mod limits;
 mod load_shedding;
 mod loops;
+mod relayed;
 mod served;
 mod service;
+mod simple;
 mod slot;
+mod straight;
 mod stream;
 mod table;
 #[cfg(test)]
@@ -49,7 +56,9 @@ pub(super) use accept::accept_all;
 pub use accept::{Accept, serve};
 pub use limits::Limits;
 pub use loops::Loops;
+pub use relayed::RelayStreams;
 pub use served::{Routes, SharedRoutes};
 pub(super) use service::RawService;
+pub use straight::Answered;
 pub use table::Connections;
 pub use upgrade::{Activity, Presence, Transport, Upgrade, Upgraded};

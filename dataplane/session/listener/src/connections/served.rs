@@ -1,14 +1,17 @@
-//! Serves one connection with hyper, until it closes or the table tells it to close.
+//! Serves one connection, until it closes or the table tells it to close. It goes from the straight path to
+//! hyper for each request that is not simple, and back afterwards.
 
 use super::busy_poll::BusyPoll;
 use super::limits::Limits;
 use super::slot::{Phase, Slot};
+use super::straight::{Answered, Stop, Straight};
 use super::stream::Stream;
 use super::upgrade::Upgrade;
 use axum::Router;
 use axum::body::{Body, HttpBody};
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use http::request::Parts;
 use http::{HeaderValue, Request, Response, StatusCode, header};
 use hyper::body::{Frame, Incoming, SizeHint};
 use hyper::server::conn::http1::Builder;
@@ -19,7 +22,7 @@ use orion_session::cohort;
 use std::convert::Infallible;
 use std::future::poll_fn;
 use std::net::IpAddr;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -50,6 +53,17 @@ pub trait Routes: Clone + Send + Sync + 'static {
         self.answer(request)
     }
 
+    /// Whether a small request with this head goes to [`Routes::answer_simple`].
+    fn is_simple(&self, _head: &Parts) -> bool {
+        false
+    }
+
+    /// Handles a request whose whole body has arrived. Its head has no `Content-Length`.
+    fn answer_simple(&self, head: &Parts, body: Bytes) -> impl Future<Output = Answered> + Send {
+        let request = Request::from_parts(head.clone(), body.into());
+        async { Answered::Other(self.answer(request).await) }
+    }
+
     /// Returns the reply to a request on a connection that is over the limit, given the usual `refusal`.
     fn refuse(&self, _request: &Request<()>, refusal: Response<Body>) -> BoxFuture<'static, Response<Body>> {
         Box::pin(std::future::ready(refusal))
@@ -64,6 +78,12 @@ pub trait SharedRoutes: Send + Sync + 'static {
         request: Request<Body>,
         client: Option<IpAddr>,
     ) -> impl Future<Output = Response<Body>> + Send;
+
+    /// See [`Routes::is_simple`].
+    fn takes_simple(&self, head: &Parts) -> bool;
+
+    /// See [`Routes::answer_simple`].
+    fn handle_simple(&self, head: &Parts, body: Bytes) -> impl Future<Output = Answered> + Send;
 
     /// See [`Routes::refuse`].
     fn reject(&self, request: &Request<()>, refusal: Response<Body>) -> BoxFuture<'static, Response<Body>>;
@@ -82,6 +102,14 @@ impl<R: SharedRoutes> Routes for Arc<R> {
         self.handle(request, client)
     }
 
+    fn is_simple(&self, head: &Parts) -> bool {
+        self.takes_simple(head)
+    }
+
+    fn answer_simple(&self, head: &Parts, body: Bytes) -> impl Future<Output = Answered> + Send {
+        self.handle_simple(head, body)
+    }
+
     fn refuse(&self, request: &Request<()>, refusal: Response<Body>) -> BoxFuture<'static, Response<Body>> {
         self.reject(request, refusal)
     }
@@ -95,6 +123,14 @@ impl<R: Routes> Routes for ClientRoutes<R> {
     fn answer(&self, request: Request<Body>) -> impl Future<Output = Response<Body>> + Send {
         self.0.answer_from(request, self.1)
     }
+
+    fn is_simple(&self, head: &Parts) -> bool {
+        self.0.is_simple(head)
+    }
+
+    fn answer_simple(&self, head: &Parts, body: Bytes) -> impl Future<Output = Answered> + Send {
+        self.0.answer_simple(head, body)
+    }
 }
 
 impl Routes for Router {
@@ -104,36 +140,111 @@ impl Routes for Router {
     }
 }
 
+/// Why hyper has stopped serving a connection.
+enum Left {
+    Ended(End),
+    /// Its request is answered, and the connection stays open.
+    Answered,
+    Upgraded(Upgrade),
+}
+
 /// Serves a connection to its end.
-pub(super) async fn serve<Io>(
+pub(super) fn serve<Io>(
     io: Io,
     routes: impl Routes,
     slot: Arc<Slot>,
     mut busy_poll: BusyPoll,
     limits: Limits,
-) -> End
+) -> impl Future<Output = End> + Send
 where
     Io: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let stream = TokioIo::new(Stream::new(io, Arc::clone(&slot)));
+    cohort::serve(async move {
+        let mut stream = Stream::new(io, Arc::clone(&slot));
+        let mut straight = Straight::default();
+        loop {
+            let stop = {
+                let serving = pin!(straight.serve(&mut stream, &routes, &slot, limits.head_bytes));
+                supervise_straight(serving, &slot, &mut busy_poll).await
+            };
+            if let Some(end) = stop {
+                return end;
+            }
+            stream.unread = straight.input.split().freeze();
+            let left;
+            (stream, left) = with_hyper(stream, &routes, &slot, &mut busy_poll, &limits).await;
+            let unread = std::mem::take(&mut stream.unread);
+            match left {
+                Left::Ended(end) => return end,
+                Left::Answered => straight.input.extend_from_slice(&unread),
+                Left::Upgraded(upgrade) => {
+                    drop(straight);
+                    return upgrade
+                        .serve(Box::new(stream), unread, slot, busy_poll, limits.idle)
+                        .await;
+                }
+            }
+        }
+    })
+}
+
+/// Returns `None` if hyper must go on. It also closes an idle connection.
+fn supervise_straight<'a>(
+    mut serving: Pin<&'a mut impl Future<Output = std::io::Result<Stop>>>,
+    slot: &'a Slot,
+    busy_poll: &'a mut BusyPoll,
+) -> impl Future<Output = Option<End>> + 'a {
+    poll_fn(move |context| {
+        slot.listen(context.waker());
+        busy_poll.on_wake(slot.stamp());
+        match contention::scope(busy_poll.is_uncontended(), || serving.as_mut().poll(context)) {
+            Poll::Ready(Ok(Stop::Unusual)) => Poll::Ready(None),
+            Poll::Ready(Ok(Stop::Closed)) => Poll::Ready(Some(End::Closed)),
+            Poll::Ready(Err(error)) => {
+                gone(&error);
+                Poll::Ready(Some(End::Closed))
+            }
+            Poll::Pending if slot.ended() == Some(Phase::Reply) => Poll::Ready(Some(End::Slow)),
+            Poll::Pending if slot.phase() == Phase::Idle && slot.is_told_to_close() => Poll::Ready(None),
+            Poll::Pending => {
+                busy_poll.spin_before_sleep(slot.stamp(), context);
+                Poll::Pending
+            }
+        }
+    })
+}
+
+/// Lets hyper serve the next request. Returns the stream with the bytes that hyper has not used.
+async fn with_hyper<Io>(
+    stream: Stream<Io>,
+    routes: &impl Routes,
+    slot: &Arc<Slot>,
+    busy_poll: &mut BusyPoll,
+    limits: &Limits,
+) -> (Stream<Io>, Left)
+where
+    Io: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+{
     let upgrade = Arc::new(OnceLock::new());
-    let service = service(routes, Arc::clone(&slot), Arc::clone(&upgrade));
-    let mut connection = builder(&limits).serve_connection(stream, service);
-    let (mut is_last, mut is_idle) = (false, false);
+    let service = service(routes.clone(), Arc::clone(slot), Arc::clone(&upgrade));
+    let mut connection = builder(limits).serve_connection(TokioIo::new(stream), service);
+    // Each request that hyper has taken holds one more reference, even before it is polled.
+    let references = Arc::strong_count(&upgrade);
+    let mut is_last = false;
+    let mut is_idle = false;
     let serving = poll_fn(|context| {
         let mut connection = Pin::new(&mut connection);
         slot.listen(context.waker());
-        busy_poll.on_wake(slot.stamp());
         // Read pending input first. If it is a request, the connection is no longer idle.
         let ended = contention::scope(busy_poll.is_uncontended(), || connection.as_mut().poll(context));
         if ended.is_pending() {
+            if slot.awaits_request() && Arc::strong_count(&upgrade) == references && upgrade.get().is_none() {
+                return Poll::Ready(Left::Answered);
+            }
             match slot.ended() {
-                Some(Phase::Head | Phase::Reply) => return Poll::Ready(End::Slow),
+                Some(Phase::Head | Phase::Reply) => return Poll::Ready(Left::Ended(End::Slow)),
                 Some(Phase::Idle) => is_idle = true,
-                Some(Phase::Request) | None if is_last || !slot.is_last() => {
-                    busy_poll.spin_before_sleep(slot.stamp(), context);
-                    return Poll::Pending;
-                }
+                Some(Phase::Request) | None if is_last || !slot.is_last() => return Poll::Pending,
                 Some(Phase::Request) | None => {}
             }
             is_last = true;
@@ -142,18 +253,20 @@ where
         } else if let Poll::Ready(Err(error)) = ended {
             gone(&error);
         }
-        Poll::Ready(if is_idle { End::Idle } else { End::Closed })
+        Poll::Ready(match upgrade.get() {
+            _ if is_idle => Left::Ended(End::Idle),
+            Some(upgrade) => Left::Upgraded(upgrade.clone()),
+            None => Left::Ended(End::Closed),
+        })
     });
-    let end = cohort::serve(serving).await;
-    let Some(upgrade) = upgrade.get().filter(|_| end == End::Closed).cloned() else {
-        return end;
-    };
+    let left = serving.await;
     let parts = connection.into_parts();
-    let io = Box::new(parts.io.into_inner());
-    cohort::serve(upgrade.serve(io, parts.read_buf, slot, busy_poll, limits.idle)).await
+    let mut stream = parts.io.into_inner();
+    stream.unread = [parts.read_buf, stream.unread].concat().into();
+    (stream, left)
 }
 
-fn gone(error: &hyper::Error) {
+fn gone(error: &dyn std::error::Error) {
     tracing::debug!(%error, "a connection ended");
 }
 

@@ -53,6 +53,8 @@ pub(super) struct Slot {
     reply_is_over: AtomicBool,
     /// The last request has a body that was not read to its end.
     has_body_left: AtomicBool,
+    /// The socket's write side is being shut down.
+    is_closing: AtomicBool,
     /// The stamp of the phase in which the connection must close.
     ends: AtomicU64,
     /// The server is about to stop: replies ask the client to close.
@@ -70,6 +72,7 @@ impl Slot {
             is_full: AtomicBool::new(false),
             reply_is_over: AtomicBool::new(false),
             has_body_left: AtomicBool::new(false),
+            is_closing: AtomicBool::new(false),
             ends: AtomicU64::new(NONE),
             is_draining: AtomicBool::new(false),
             is_last: AtomicBool::new(false),
@@ -138,6 +141,22 @@ impl Slot {
     /// to close. Called by the connection's task.
     pub(super) fn may_send(&self) -> bool {
         self.has_body_left() && self.ended().is_none() && !self.is_last()
+    }
+
+    /// Records that the socket's write side is being shut down. Called by the connection's task.
+    pub(super) fn begin_closing(&self) {
+        self.is_closing.store(true, Relaxed);
+    }
+
+    /// Whether the connection is between two requests, and stays open. Called by the connection's task.
+    pub(super) fn awaits_request(&self) -> bool {
+        let is_ending = self.is_closing.load(Relaxed) || self.is_told_to_close();
+        self.phase() == Phase::Idle && !self.has_body_left() && !is_ending
+    }
+
+    /// Whether the table or a shutdown ends the connection. Called by the connection's task.
+    pub(super) fn is_told_to_close(&self) -> bool {
+        self.is_last() || self.ended().is_some()
     }
 
     /// Records that hyper has the whole reply. Called by the connection's task.

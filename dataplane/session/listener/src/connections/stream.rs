@@ -8,6 +8,7 @@
 //! discards the remaining input until the client closes too, for at most [`DROPPED_TIME`].
 
 use super::slot::Slot;
+use bytes::Bytes;
 use orion_session::cohort;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -37,6 +38,8 @@ fn gather<'a>(slices: &[IoSlice<'_>], small: &'a mut [u8; SMALL_BYTES]) -> Optio
 pub(super) struct Stream<Io> {
     io: Io,
     slot: Arc<Slot>,
+    /// Bytes that were read from the socket and put back.
+    pub(super) unread: Bytes,
     /// The deadline for discarding input after the write side was shut down.
     dropping: Option<Pin<Box<Sleep>>>,
 }
@@ -46,6 +49,7 @@ impl<Io> Stream<Io> {
         Stream {
             io,
             slot,
+            unread: Bytes::new(),
             dropping: None,
         }
     }
@@ -57,6 +61,12 @@ impl<Io: AsyncRead + Unpin> AsyncRead for Stream<Io> {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        if !self.unread.is_empty() {
+            let bytes = self.unread.len().min(buffer.remaining());
+            buffer.put_slice(&self.unread.split_to(bytes));
+            self.slot.read(bytes);
+            return Poll::Ready(Ok(()));
+        }
         let before = buffer.filled().len();
         let read = ready!(Pin::new(&mut self.io).poll_read(context, buffer));
         let bytes = buffer.filled().len() - before;
@@ -137,6 +147,7 @@ impl<Io: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Stream<Io> {
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.slot.begin_closing();
         if self.dropping.is_none() {
             ready!(Pin::new(&mut self.io).poll_shutdown(context))?;
         }

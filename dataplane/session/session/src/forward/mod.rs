@@ -15,16 +15,19 @@
 //! continues as if it had never been sent, although its stream is lost. Otherwise the client gets
 //! `ORION_COMMIT_UNKNOWN`.
 
+pub mod frames;
 mod moved;
+mod stream;
 mod target;
 
 pub use moved::Relays;
+pub use orion_raft::peer::{Redirect, take_if_small};
 
 use crate::Error;
 use async_trait::async_trait;
 use futures::future::BoxFuture;
 use orion_api::{Code, GroupName, Kind, NodeId, client};
-use orion_raft::peer::{ForwardError, ForwardTo, Link, Redirect};
+use orion_raft::peer::{ForwardError, ForwardTo, Link};
 use std::ops::ControlFlow;
 use std::pin::pin;
 use std::sync::Arc;

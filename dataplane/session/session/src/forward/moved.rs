@@ -23,11 +23,11 @@ use http::{Request, Response};
 use orion_api::Code;
 use orion_api::client::{self, Relay, Trust};
 use orion_raft::peer::{ForwardTo, Redirect};
-use parking_lot::Mutex;
-use std::collections::HashMap;
+use quick_cache::sync::Cache;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tokio::runtime::{self, Handle};
 
 /// How long a request is held. A source gives a stalled move up well before that.
 const HOLD: Duration = Duration::from_secs(30);
@@ -41,19 +41,18 @@ const RETRY: [Duration; 2] = [Duration::from_millis(10), Duration::from_millis(2
 /// LIMIT: a database that has moved back can make two lagging nodes forward to each other.
 const HOPS_MAX: u8 = 8;
 
-/// LIMIT: targets to which connections are kept.
+/// LIMIT: targets to which connections are kept, for each core.
 const RELAYS_MAX: usize = 1024;
 
-/// The URL of a group, and its CA.
-type Destination = (String, Option<String>);
+/// The URL of a group, its CA, and the event loop that sends. A loop's own connections wake no other thread.
+type Destination = (String, Option<String>, runtime::Id);
 
 /// Marks the reply of a group that has relayed the request further, so that the sender corrects its route.
 const RELAYED: &str = "x-orion-relayed";
 
 /// Connection pools to other groups.
-#[derive(Default)]
 pub struct Relays {
-    pools: Mutex<HashMap<Destination, Arc<Target>>>,
+    pools: Cache<Destination, Arc<Target>>,
     /// It learns from every reply.
     directory: Option<Arc<Directory>>,
 }
@@ -61,7 +60,7 @@ pub struct Relays {
 impl Relays {
     /// A node outside a fleet has no `directory`.
     pub fn new(directory: Option<Arc<Directory>>) -> Relays {
-        let pools = Mutex::default();
+        let pools = Cache::new(RELAYS_MAX * orion_core::cores::count());
         Relays { pools, directory }
     }
 
@@ -102,18 +101,14 @@ impl Relays {
     }
 
     fn to(&self, redirect: &Redirect) -> Result<Arc<Target>, client::Error> {
-        let key = (redirect.url.clone(), redirect.ca.clone());
-        if let Some(relay) = self.pools.lock().get(&key) {
-            return Ok(relay.clone());
+        let key = (redirect.url.clone(), redirect.ca.clone(), Handle::current().id());
+        if let Some(relay) = self.pools.get(&key) {
+            return Ok(relay);
         }
         let trust = redirect.ca.as_ref().map(|pem| Trust::with_pem(pem.as_bytes()));
         let relay = Relay::new(&redirect.url, &trust.transpose()?.unwrap_or_default())?;
         let relay = Arc::new(Target::new(relay, &redirect.url));
-        let mut relays = self.pools.lock();
-        if relays.len() >= RELAYS_MAX {
-            relays.clear();
-        }
-        relays.insert(key, relay.clone());
+        self.pools.insert(key, Arc::clone(&relay));
         Ok(relay)
     }
 }

@@ -30,7 +30,7 @@ use futures::{FutureExt, StreamExt, stream};
 const BODY_BYTES_MAX: u64 = 16 << 10;
 
 /// Takes the content of a body that is small and already in memory. Any other body keeps its content.
-fn take_if_small(body: &mut Body) -> Option<Bytes> {
+pub fn take_if_small(body: &mut Body) -> Option<Bytes> {
     let len = body.size_hint().exact().filter(|len| *len <= BODY_BYTES_MAX)?;
     let mut chunks = std::mem::take(body).into_data_stream();
     match chunks.next().now_or_never() {
