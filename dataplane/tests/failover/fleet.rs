@@ -177,6 +177,21 @@ async fn a_name_is_never_missing_after_its_create() {
     assert_eq!(a.sql("app", count).await.expect("found"), Value::Integer(1));
     a.db("branch app copy").await.expect("a branch");
     assert_eq!(c.sql("copy", count).await.expect("found"), Value::Integer(1));
+
+    // The first group's record of the move is older than its route.
+    create(&a, "twice", Some("a")).await;
+    for group in ["b", "c"] {
+        a.db(&format!("move twice --target-group {group}"))
+            .await
+            .expect("moved");
+    }
+    assert_eq!(a.sql("twice", count).await.expect("found"), Value::Integer(0));
+    let outsider = orion_api::client::Client::new(a.url(), Some("another-token")).expect("a client");
+    let refused = crate::site::value(&outsider.with_database("twice"), count, &Default::default()).await;
+    assert_eq!(
+        refused.expect_err("refused").kind(),
+        orion_api::Kind::Unauthenticated
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

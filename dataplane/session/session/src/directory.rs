@@ -337,7 +337,10 @@ impl Directory {
         if now.is_err() {
             self.doubt(to);
         }
-        now.is_ok_and(|now| now.is_some_and(|now| (now.id, &now.group) != (to.id, &to.group)))
+        // A former group has passed the request on, so the owner itself has refused the token.
+        let is_from_owner = is_relayed && asker == Asker::Unknown;
+        let differs = |now: Owned| now.id != to.id || (now.group != to.group && !is_from_owner);
+        now.is_ok_and(|now| now.is_some_and(differs))
     }
 
     fn doubt(&self, to: &Redirect) {

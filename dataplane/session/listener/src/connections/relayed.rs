@@ -243,6 +243,9 @@ impl<R: Routes> Running<R> {
 
     async fn send(&self, mut response: Response<Body>) -> Option<()> {
         let Stream { outbox, windows, .. } = &*self.stream;
+        if response.status() >= StatusCode::BAD_REQUEST {
+            traffic::RELAY.error();
+        }
         let small = take_if_small(response.body_mut());
         let kind = if small.is_some() { Kind::Last } else { Kind::Part };
         outbox.push(kind, self.id, |payload| {

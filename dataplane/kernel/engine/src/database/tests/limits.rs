@@ -3,7 +3,7 @@
 use super::{Setup, on, run};
 use crate::database::counters::Counted;
 use crate::database::unpublished::Charge;
-use crate::database::{Access, Progress, Work};
+use crate::database::{Access, IdempotencyKey, Progress, RequestOptions, Work};
 use futures::future::{join_all, maybe_done};
 use orion_api::Code;
 use orion_core::entry::Limits;
@@ -134,14 +134,36 @@ async fn many_idle_connections_keep_few_pages() {
     setup.run(&[&many(400, 4_000)]).await[0]
         .as_ref()
         .expect("inserted");
-    let kept = async || {
-        assert_eq!(setup.number(COUNT).await, 400);
-        let heap = setup.database.run(Heap(0), &Default::default()).await;
-        heap.expect("it runs").work.0
+    let heap = async |options| {
+        setup
+            .database
+            .run(Heap(0), &options)
+            .await
+            .expect("it runs")
+            .work
+            .0
     };
-    assert!(kept().await > 1 << 20);
+    assert_eq!(setup.number(COUNT).await, 400);
+    assert!(
+        heap(Default::default()).await < 300 << 10,
+        "a reader only borrows pages"
+    );
+    // A request with a key runs on the writer.
+    let kept = async |key: &str| {
+        let scanned = setup.run(&["DELETE FROM t WHERE length(v) = 0"]).await;
+        scanned[0].as_ref().expect("it runs");
+        heap(RequestOptions {
+            idempotency: Some(IdempotencyKey {
+                key: key.to_owned(),
+                request_hash: [1; 32],
+            }),
+            ..RequestOptions::default()
+        })
+        .await
+    };
+    assert!(kept("alone").await > 1 << 20);
     let others = [(); 100].map(|()| Counted::new(&setup.database.counters.readers));
-    assert!(kept().await < 300 << 10);
+    assert!(kept("crowded").await < 300 << 10);
     drop(others);
     setup.node.stop().await;
 }
