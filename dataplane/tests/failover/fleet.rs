@@ -660,11 +660,23 @@ async fn a_takeover_serves_a_requested_database_first() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn the_heir_of_a_taker_continues_its_work() {
+    let taken = lose_a_group_and_its_taker("materialize: {pack_bytes: 0}\n").await;
+    assert!(taken < DATABASES as u64 / 2, "{taken} were taken");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
+async fn the_heir_of_an_adopter_continues_its_work() {
+    lose_a_group_and_its_taker("").await;
+}
+
+/// Checks that a third group gets all databases. Returns how many the taker had when it was lost.
+async fn lose_a_group_and_its_taker(configuration: &str) -> u64 {
     let root = Root::new().await;
     let (mut a, mut b, c) = tokio::join!(
-        member(&root, "a", "off", ""),
-        member(&root, "b", "off", ""),
-        member(&root, "c", "off", "")
+        member(&root, "a", "off", configuration),
+        member(&root, "b", "off", configuration),
+        member(&root, "c", "off", configuration)
     );
     let databases = create_many(&a).await;
     fail_over(&c, "a", "b").await;
@@ -679,7 +691,6 @@ async fn the_heir_of_a_taker_continues_its_work() {
         .await
         .databases;
     b.destroy();
-    assert!(taken < DATABASES as u64 / 2, "{taken} were taken");
 
     let is_done = |it: &orion_api::admin::Group| {
         let done = it
@@ -695,6 +706,7 @@ async fn the_heir_of_a_taker_continues_its_work() {
     }
     let listed = eventually("the list is whole", async || c.admin().all_databases(false).await).await;
     assert_eq!(listed.len(), DATABASES);
+    taken
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -8,6 +8,7 @@ use orion_api::admin::{OperationId, OperationStatus};
 use orion_core::clock::now_ms;
 use orion_engine::node::Hosted;
 use orion_engine::standby::{Archive, Follower, Progress};
+use orion_group::group::Catalog;
 use orion_group::group::standby::TakeoverRecord;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -68,7 +69,20 @@ pub(super) fn patience(archive: &Archive, target: &GroupName) -> Option<Duration
 fn due<'a>(progress: &'a Progress, target: &GroupName) -> Option<&'a Archive> {
     let archive = progress.archive.as_ref().filter(|_| progress.error.is_none())?;
     let is_silent = archive.has_begun && !archive.is_taken && archive.silence() >= patience(archive, target)?;
-    (is_silent && archive.catalog.has_data()).then_some(archive)
+    (is_silent && has_anything_to_take(archive)).then_some(archive)
+}
+
+/// Whether the source has data, or was taking over another group's.
+pub(super) fn has_anything_to_take(archive: &Archive) -> bool {
+    archive.catalog.has_data() || is_taking_over(&archive.catalog)
+}
+
+/// Whether a group's catalog has a running takeover that an heir can continue.
+pub(super) fn is_taking_over(catalog: &Catalog) -> bool {
+    let goes_on = |record: &TakeoverRecord| {
+        record.takeover.status == OperationStatus::Running && record.remote.is_none()
+    };
+    catalog.settings().iter().any(goes_on)
 }
 
 /// Starts a takeover if one is due. `reported` holds the last obstacles that were logged for each source.

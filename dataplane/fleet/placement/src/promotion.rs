@@ -324,7 +324,7 @@ impl Placement {
 
     /// Why `target` should not take the databases of `source`, in a manual or an automatic promotion.
     pub(super) fn obstacles(&self, target: &Hosted, source: &GroupName, archive: &Archive) -> Vec<Obstacle> {
-        if !archive.catalog.has_data() {
+        if !crate::failover::has_anything_to_take(archive) {
             return Vec::new();
         }
         let defect = archive.end.defect();

@@ -129,13 +129,14 @@ pub(super) async fn run(placement: Arc<Placement>, target: Arc<Hosted>, record: 
         record,
         has_seen_outage: false,
         inherited: 0,
+        is_heir: false,
     };
     loop {
         let result = job
             .attempt()
             .await
             .and_then(|()| match job.record.takeover.databases {
-                0 if job.inherited == 0 => Err(Stop::GiveUp(
+                0 if job.inherited == 0 && !job.is_heir => Err(Stop::GiveUp(
                     "a recovery took the databases first, or the source had none left".to_owned(),
                 )),
                 _ => Ok(()),
@@ -179,6 +180,8 @@ struct Job {
     has_seen_outage: bool,
     /// The number of dropped databases that this group has inherited.
     inherited: usize,
+    /// Whether the source was taking over another group, which this one then continues.
+    is_heir: bool,
 }
 
 impl Job {
@@ -229,6 +232,9 @@ impl Job {
             incarnation,
             operation: self.record.takeover.id,
         };
+        // An adoption does not wait for the archive, so this is how an heir learns of the takeover. A slow
+        // archive must not keep the databases unavailable.
+        self.target.try_to_archive().await;
         let began = Instant::now();
         self.target
             .chains
@@ -264,6 +270,7 @@ impl Job {
         let complete_until_ms = takeover.replayed.complete_until_ms;
         self.record.takeover.complete_until_ms = (complete_until_ms > 0).then_some(complete_until_ms);
         self.continue_takeovers(&takeover).await?;
+        self.is_heir = failover::is_taking_over(takeover.replayed.state.catalog());
         self.inherit(&takeover, &takeover.replayed.state.databases())
             .await?;
         // An attempt that failed in the last step has marked the databases as moved, so they are not counted.
