@@ -7,7 +7,7 @@
 use super::body::Arrival;
 use super::connections::{Answered, RelayStreams, SharedRoutes};
 use super::cors;
-use super::forward::{Attempted, Here, Recorded};
+use super::forward::{Attempted, Here, Recorded, verdict_of};
 use super::fragile::Fragile;
 use super::observe::Observer;
 use super::pipeline::JsonReply;
@@ -107,13 +107,10 @@ impl<D: Databases> Dispatcher<D> {
 
     /// Returns the final response to a pipeline that has failed on this node.
     async fn after_failure(&self, parts: &Parts, body: Arrival, error: HttpError) -> Response {
-        let attempted = Err(error);
-        let replay = self
-            .must_forward(&attempted)
-            .then(|| body.whole(&self.http.bodies));
-        match replay.flatten() {
-            Some(replay) => self.forward(parts, &replay, attempted).await,
-            None => attempted.unwrap_or_else(IntoResponse::into_response),
+        let must_forward = self.gateway.forwarder().is_needed(&verdict_of(&error));
+        match must_forward.then(|| body.whole(&self.http.bodies)).flatten() {
+            Some(replay) => self.forward(parts, &replay, Err(error)).await,
+            None => error.into_response(),
         }
     }
 

@@ -50,18 +50,20 @@ pub(super) struct Recorded<'a> {
 /// The result of an attempt. An error becomes a response only if it is final.
 pub(super) type Attempted = Result<Response, HttpError>;
 
+pub(super) fn verdict_of(error: &HttpError) -> Verdict {
+    Verdict {
+        elsewhere: error.elsewhere.clone(),
+        ..Verdict::of_status(error.status().as_u16(), Some(error.code))
+    }
+}
+
 impl Attempts for Recorded<'_> {
     type Reply = Attempted;
 
     fn verdict(attempted: &Attempted) -> Verdict {
         let response = match attempted {
             Ok(response) => response,
-            Err(error) => {
-                return Verdict {
-                    elsewhere: error.elsewhere.clone(),
-                    ..Verdict::of_status(error.status().as_u16(), Some(error.code))
-                };
-            }
+            Err(error) => return verdict_of(error),
         };
         if response.status().is_success() {
             return Verdict::default();

@@ -155,7 +155,7 @@ impl<R: Routes> Stream<R> {
             match kind {
                 Kind::Request => {
                     let is_alone = contention::is_uncontended() && input.is_empty();
-                    let Some((running, (head, body))) = self.admit(id, &mut last_head, &payload) else {
+                    let Some((running, head, body)) = self.admit(id, &mut last_head, &payload) else {
                         self.outbox.signal(Kind::Refused, id);
                         continue;
                     };
@@ -194,15 +194,12 @@ impl<R: Routes> Stream<R> {
         id: u32,
         last_head: &mut Option<Arc<Head>>,
         text: &[u8],
-    ) -> Option<(Running<R>, (Arc<Head>, Bytes))> {
+    ) -> Option<(Running<R>, Arc<Head>, Bytes)> {
         if self.is_closing.load(Relaxed) || self.running_on_port.load(Relaxed) >= RUNNING_MAX {
             return None;
         }
         let body = Head::recognize(last_head, text)?;
-        let request = (
-            Arc::clone(last_head.as_ref()?),
-            Bytes::copy_from_slice(&text[body]),
-        );
+        let head = Arc::clone(last_head.as_ref()?);
         traffic::RELAY.request();
         self.running.fetch_add(1, Relaxed);
         self.running_on_port.fetch_add(1, Relaxed);
@@ -211,7 +208,7 @@ impl<R: Routes> Stream<R> {
             id,
             is_answered: false,
         };
-        Some((running, request))
+        Some((running, head, Bytes::copy_from_slice(&text[body])))
     }
 }
 
