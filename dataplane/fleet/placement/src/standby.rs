@@ -92,6 +92,17 @@ impl Placement {
         let _ = timeout(FOLLOWER_WAIT, join_all(followers.iter().map(|it| it.refresh()))).await;
     }
 
+    /// The standbys of this node, of all databases or of those with one name, after its resting followers have
+    /// caught up.
+    pub async fn current_standbys(&self, name: Option<&str>) -> Vec<Standby> {
+        let mut resting = self.node.databases.standbys.all();
+        resting.retain(|follower| follower.progress().rests);
+        // A follower that takes longer shows its lag.
+        let polls = join_all(resting.iter().map(|follower| follower.polled()));
+        let _ = timeout(FOLLOWER_WAIT, polls).await;
+        self.node.standbys(name)
+    }
+
     /// The groups that `target` follows, and whether it could take them over.
     pub fn following(&self, target: &Hosted) -> Vec<FollowedGroup> {
         let describe = |source: GroupName| {

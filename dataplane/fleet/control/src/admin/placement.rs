@@ -184,12 +184,12 @@ impl PlacementAdmin for NodeAdmin {
     }
 
     async fn all_standbys(&self) -> Result<StandbyList, Error> {
-        let standbys = self.node.standbys(None);
+        let standbys = self.placement.current_standbys(None).await;
         Ok(StandbyList { standbys })
     }
 
     async fn list_standbys(&self, name: DatabaseName) -> Result<StandbyList, Error> {
-        let standbys = self.node.standbys(Some(name.as_str()));
+        let standbys = self.placement.current_standbys(Some(name.as_str())).await;
         Ok(StandbyList { standbys })
     }
 

@@ -12,8 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-/// How long a follower that no group has declared outlives the last request that used it.
-const REQUESTED_FOR: Duration = Duration::from_secs(60);
+/// How often the node looks for followers that only an earlier request has needed.
+const SWEEP: Duration = Duration::from_secs(60);
 
 /// The standby of one database in one of this node's groups.
 pub(super) struct Covered {
@@ -97,9 +97,10 @@ impl Node {
             None => Arc::clone(&shared.pages),
         };
         let follower = Arc::new(Follower::new(recovery, cache, shared.stop.child_token()));
-        shared
-            .tasks
-            .spawn_on(Arc::clone(&follower).run(), &shared.maintenance);
+        shared.tasks.spawn_on(
+            Arc::clone(&follower).run(Arc::clone(&self.groups)),
+            &shared.maintenance,
+        );
         follower
     }
 
@@ -112,11 +113,7 @@ impl Node {
         }
         self.databases.standbys.followers.send_if_modified(|followers| {
             let is_unwanted = |source: &GroupName, follower: &mut Arc<Follower>| {
-                let is_requested = follower
-                    .requested_at
-                    .lock()
-                    .is_some_and(|at| at.elapsed() < REQUESTED_FOR);
-                !wanted.contains(source) && !is_requested
+                !wanted.contains(source) && !follower.is_requested()
             };
             let stopped = followers.extract_if(.., is_unwanted);
             stopped.inspect(|(_, follower)| follower.stop.cancel()).count() > 0
@@ -242,7 +239,7 @@ pub(super) async fn supervise(node: Weak<Node>) {
         tokio::select! {
             () = changed => {}
             Some(_) = groups.next() => {}
-            () = tokio::time::sleep(REQUESTED_FOR) => {}
+            () = tokio::time::sleep(SWEEP) => {}
         }
     }
 }

@@ -1,8 +1,11 @@
 //! The [`Follower`] task polls the log archive of one source group and publishes its [`Progress`].
 
 use super::{Archive, Progress};
+use orion_api::admin::OperationStatus;
 use orion_api::{GroupName, NodeId};
 use orion_group::archive::{End, Error, Recovery, Tail};
+use orion_group::group::standby::{Declaration, TakeoverRecord};
+use orion_group::group::{Group, Groups};
 use orion_storage::overlay::Pages;
 use orion_storage::owner::GroupHistory;
 use parking_lot::Mutex;
@@ -13,6 +16,12 @@ use tokio_util::sync::CancellationToken;
 
 /// The pause between two polls. Each costs one read of the object store.
 const POLL: Duration = Duration::from_millis(500);
+
+/// The pause of a follower whose node neither leads a group nor needs it for a request.
+pub(super) const REST: Duration = Duration::from_secs(30);
+
+/// For so long after a request, a follower does not rest, and runs although no group has declared it.
+const REQUESTED_FOR: Duration = Duration::from_secs(60);
 
 /// The pause after a poll has failed.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
@@ -34,7 +43,7 @@ pub struct Follower {
     cache: Arc<Pages>,
     progress: watch::Sender<Arc<Progress>>,
     audit_wanted: Notify,
-    /// When a request last used the follower. One that no group has declared stops some time after that.
+    /// When a request last used the follower.
     pub(crate) requested_at: Mutex<Option<Instant>>,
     pub(crate) stop: CancellationToken,
 }
@@ -93,14 +102,55 @@ impl Follower {
         self.progress()
     }
 
-    /// Polls until the follower is stopped.
-    pub(crate) async fn run(self: Arc<Follower>) {
-        self.stop.run_until_cancelled(self.keep_polling()).await;
+    /// Whether a request has used the follower lately.
+    pub(crate) fn is_requested(&self) -> bool {
+        self.requested_at
+            .lock()
+            .is_some_and(|at| at.elapsed() < REQUESTED_FOR)
+    }
+
+    /// Whether this node needs the source's newest state: to watch for its silence as a leader, to answer
+    /// reads, or to hold the requests of a takeover.
+    ///
+    /// INVARIANT: otherwise the follower rests, so that one member of a standby group polls. Tested by
+    /// `only_the_leader_of_a_standby_polls_its_source`.
+    fn is_needed(&self, groups: &Groups) -> bool {
+        let answers_reads =
+            |declared: &Declaration| declared.read_service && declared.source == *self.source();
+        let needs_it = |group: &Arc<Group>| {
+            let takeover = group.catalog.setting::<TakeoverRecord>(self.source().as_str());
+            group.serves()
+                || takeover.is_some_and(|record| record.takeover.status == OperationStatus::Running)
+                || group.catalog.settings().iter().any(answers_reads)
+        };
+        self.is_requested() || groups.live().iter().any(needs_it)
+    }
+
+    /// Waits until the next poll of a resting follower. Returns whether an audit is wanted.
+    async fn rest(&self, groups: &Groups) -> bool {
+        let began = Instant::now();
+        // A receiver is a caller of `polled`.
+        while began.elapsed() < REST && self.progress.receiver_count() == 0 {
+            let changed = groups.placement_changed();
+            if self.is_needed(groups) {
+                break;
+            }
+            tokio::select! {
+                () = self.audit_wanted.notified() => return true,
+                _ = tokio::time::timeout(POLL, changed) => {}
+            }
+        }
+        false
+    }
+
+    /// Polls until the follower is stopped. `groups` are those of its node.
+    pub(crate) async fn run(self: Arc<Follower>, groups: Arc<Groups>) {
+        self.stop.run_until_cancelled(self.keep_polling(&groups)).await;
         // A leftover snapshot file is replaced by the next follower of this group.
         let _ = std::fs::remove_dir_all(&self.recovery.dir);
     }
 
-    async fn keep_polling(&self) {
+    async fn keep_polling(&self, groups: &Groups) {
         let (mut records, mut is_wanted) = (Records::default(), true);
         loop {
             let mut tail = self.tail.lock().await;
@@ -123,14 +173,17 @@ impl Follower {
             };
             drop(tail);
             let pause = if error.is_some() { RETRY_AFTER } else { POLL };
+            let rests = error.is_none() && !self.is_needed(groups);
             self.progress.send_replace(Arc::new(Progress {
                 archive,
                 error,
+                rests,
                 audited_at: audits.then_some(began).or(before.audited_at),
             }));
             is_wanted = tokio::time::timeout(pause, self.audit_wanted.notified())
                 .await
                 .is_ok();
+            is_wanted = is_wanted || (rests && self.rest(groups).await);
         }
     }
 
@@ -168,7 +221,7 @@ fn is_audit_due(progress: &Progress, records: &Records) -> bool {
     let (Some(archive), Some(audited_at)) = (&progress.archive, progress.audited_at) else {
         return true;
     };
-    let silence = archive.grew_at.elapsed();
+    let silence = archive.grew_at.elapsed().saturating_sub(progress.rested());
     // A sealed archive is about to have a successor, and one that grows must have a founder.
     let is_changing =
         matches!(archive.end, End::Seal(_)) || (records.founder.is_none() && silence < AUDIT[0]);

@@ -2,8 +2,9 @@
 //!
 //! Within one object-store root a standby needs no copy of the pages. A [`Follower`] replays the source's
 //! archive into a catalog in memory, whose databases point at the source's own bases. Every member of the
-//! standby's group does that. Any of them can then answer reads and report the lag, and a change of leader
-//! does not delay a takeover. The groups of a node share one follower for each source.
+//! standby's group does that, so a new leader need not load the archive. Only the leader polls it all the
+//! time. The other members catch up twice a minute, unless they answer reads. The groups of a node share one
+//! follower for each source.
 
 mod follower;
 mod progress;

@@ -1,5 +1,6 @@
 //! What a follower knows about its source, and what follows from that for a promotion.
 
+use super::follower::REST;
 use orion_api::NodeId;
 use orion_api::admin::{DEFAULT_MAX_STALENESS_MS, GroupPlacement, StandbyState};
 use orion_core::clock::now_ms;
@@ -16,6 +17,8 @@ pub struct Progress {
     pub archive: Option<Archive>,
     /// Why the poll failed.
     pub error: Option<String>,
+    /// Whether the follower has put off its next poll, because its node does not need the newest state.
+    pub rests: bool,
     /// When the latest audit began, whether or not it succeeded.
     pub(super) audited_at: Option<Instant>,
 }
@@ -95,6 +98,12 @@ impl Archive {
 }
 
 impl Progress {
+    /// For how long the follower has not polled on purpose. That time says nothing about the source.
+    pub(super) fn rested(&self) -> Duration {
+        let resting = self.archive.as_ref().filter(|_| self.rests);
+        resting.map_or(Duration::ZERO, |archive| archive.read_at.elapsed().min(REST))
+    }
+
     /// The state of the standby, and why it is not fresh.
     pub fn state(&self) -> (StandbyState, Option<String>) {
         let Some(archive) = &self.archive else {
@@ -108,6 +117,7 @@ impl Progress {
         }
         let set_ms = archive.placement().failover.max_staleness_ms;
         let limit_ms = set_ms.unwrap_or(DEFAULT_MAX_STALENESS_MS);
+        let limit_ms = limit_ms.saturating_add(self.rested().as_millis() as u64);
         let unread = (archive.read_at.elapsed() > Duration::from_millis(limit_ms)).then(|| {
             let why = self.error.as_deref().unwrap_or("it is slow");
             format!("the standby has not reached the end of the source's log archive lately: {why}")
