@@ -1,11 +1,11 @@
 //! The `fleet` section: the groups whose databases this server serves too.
 
 use super::Error;
-use super::raw::{http_url, time};
+use super::raw::{at_least, http_url, time};
 use orion_api::GroupName;
 use orion_api::admin::Rebalance;
 use orion_api::client::Trust;
-use orion_placement::{FleetLive, FleetSettings};
+use orion_placement::{DrainTo, FleetLive, FleetSettings};
 use serde::Deserialize;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -18,6 +18,9 @@ pub(super) struct RawFleet {
     url: Option<String>,
     ca: Option<PathBuf>,
     rebalance: Rebalance,
+    #[serde(deserialize_with = "super::size::size")]
+    capacity_bytes: Option<u64>,
+    drain_to: DrainTo,
     interval_ms: Option<u64>,
 }
 
@@ -36,9 +39,14 @@ impl RawFleet {
                 false => Ok(text),
             }
         };
+        let capacity = self
+            .capacity_bytes
+            .map(|bytes| at_least("fleet.capacity_bytes", bytes, 1));
         Ok(FleetLive {
             ca: self.ca.clone().map(read).transpose()?,
             rebalance: self.rebalance,
+            capacity_bytes: capacity.transpose()?,
+            drain_to: self.drain_to,
         })
     }
 
@@ -50,7 +58,7 @@ impl RawFleet {
     ) -> Result<Option<FleetSettings>, Error> {
         let live = self.check_live()?;
         let Some(name) = self.name else {
-            return match self.url.is_some() || self.ca.is_some() || self.rebalance != Rebalance::default() {
+            return match self.url.is_some() || live != FleetLive::default() {
                 true => Err(Error::value(
                     "fleet.name",
                     "the other keys of `fleet` need the fleet's name",

@@ -139,7 +139,7 @@ pub struct Live {
     pub missing_key_files: Vec<PathBuf>,
     /// The maximum number of databases in a group.
     pub databases: usize,
-    /// The rebalancer's mode, and the CAs of the fleet's other groups.
+    /// The settings of the fleet that are reloaded.
     pub fleet: orion_placement::FleetLive,
     /// The root keys of encryption at rest.
     pub root_keys: Vec<RootKey>,

@@ -350,6 +350,12 @@ fleet:
   # What the groups do with the rebalancer's plan: off, plan (only show it) or auto (carry it out). It is reloaded
   # while the server runs. The Kubernetes operator sets `operator`, and then starts the moves itself.
   rebalance: plan
+  # The size of a group's databases at which the placer and the forecast take it for full. It refuses
+  # no write. It is reloaded while the server runs.
+  # capacity_bytes: 500GiB
+  # Where a drain moves the databases of a group with standby targets, which is standbys (to those
+  # targets) or fleet (to all groups of its region). It is reloaded while the server runs.
+  drain_to: standbys
   # The time between two reports of a group. Load is averaged over 30 of them. Give all groups the same value.
   interval_ms: 10000
 

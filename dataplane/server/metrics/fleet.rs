@@ -21,7 +21,7 @@ impl Collector for Growth {
         let Some(days) = self.0.full_in_days() else {
             return Ok(());
         };
-        let help = "Days until the fleet's groups reach their limits on databases; absent unless it grows";
+        let help = "Days until the fleet's groups run out of room for databases, of room for bytes, or of cores; absent unless it grows";
         let gauge = ConstGauge::new(days);
         gauge.encode(encoder.encode_descriptor(
             "orion_fleet_days_until_full",

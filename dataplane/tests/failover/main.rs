@@ -14,6 +14,7 @@ mod disk;
 mod dropped;
 mod encryption;
 mod fleet;
+mod fleet_costs;
 mod large;
 mod many;
 mod mixed;

@@ -204,6 +204,11 @@ impl Shared {
             false => RaftState::Follower,
         };
         let index = LogIndex(100);
+        let is_missed = |node| state == RaftState::Leader && !self.dead.is_empty() && !self.up.contains(node);
+        let members = self.members.iter().map(|(node, member)| Member {
+            reachable: is_missed(node).then_some(false),
+            ..member.clone()
+        });
         Group {
             remote_standby: None,
             replaced_by: None,
@@ -213,8 +218,9 @@ impl Shared {
             state,
             term: self.term,
             leader: self.leader,
-            members: self.members.values().cloned().collect(),
+            members: members.collect(),
             changes_voters: false,
+            disk: None,
             last_log_index: index,
             committed_index: index,
             applied_index: index,

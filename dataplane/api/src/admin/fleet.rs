@@ -7,6 +7,10 @@ use utoipa::ToSchema;
 /// The format level that a group needs before it joins a fleet.
 pub const FLEET_FORMAT: u32 = 6;
 
+/// The format level from which all members of a group count its pinned and dropped databases, and know the
+/// configuration keys `fleet.capacity_bytes` and `fleet.drain_to`.
+pub const SCALING_FORMAT: u32 = 7;
+
 /// A request of the admin API with this header is answered by the groups of the server that gets it, as if
 /// they were in no fleet.
 pub const LOCAL_HEADER: &str = "x-orion-local";
@@ -23,9 +27,13 @@ pub struct Fleet {
     /// Why the plan is not being carried out now.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waiting: Option<String>,
-    /// In how many days the groups reach their limits on databases. Absent unless the fleet grows.
+    /// In how many days the groups run out of room for databases, of room for bytes, or of cores. Absent
+    /// unless the fleet grows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub full_in_days: Option<f64>,
+    /// The time between two reports of a group, in milliseconds. Older releases omit it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub interval_ms: Option<u64>,
 }
 
 /// What the leader of a group last reported to its fleet.
@@ -69,6 +77,15 @@ pub struct FleetGroup {
     pub databases_max: u64,
     /// The size of its databases.
     pub size_bytes: u64,
+    /// Its `fleet.capacity_bytes`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub capacity_bytes: Option<u64>,
+    /// The number of its databases that are pinned, or that have a standby which a move would end.
+    #[serde(default)]
+    pub pinned: u64,
+    /// The number of its dropped databases that can still be restored.
+    #[serde(default)]
+    pub dropped: u64,
     /// Requests a second on its leader, averaged.
     pub requests_per_second: f64,
     /// The cores that those requests keep busy.
@@ -78,6 +95,12 @@ pub struct FleetGroup {
     /// Up to two earlier times with the number of databases then, oldest first. They show the growth.
     #[serde(default)]
     pub earlier: Vec<(u64, u64)>,
+    /// The same for the size of its databases.
+    #[serde(default)]
+    pub earlier_bytes: Vec<(u64, u64)>,
+    /// The start of each of the last three weeks with the highest load in it. The last week is not over yet.
+    #[serde(default)]
+    pub weekly_peaks: Vec<(u64, f64)>,
     /// The number of its running moves.
     pub moving: u64,
     /// When one of its moves last made progress, in Unix milliseconds.

@@ -38,7 +38,7 @@ pub use distance::{DISTANCE_FORMAT, Durability, NeededDurability, OfferedDurabil
 pub use erasure::{Erasure, Remainder, RemainderKind};
 pub use fleet::{
     ChangePin, DatabaseLoad, Explanation, FLEET_FORMAT, Fleet, FleetGroup, LOCAL_HEADER, PlacementCause,
-    PlannedMove, Rebalance,
+    PlannedMove, Rebalance, SCALING_FORMAT,
 };
 pub use history::{GetHistory, History, Job, JobPhase, RestoreInPlace, RestoreSource, StartRestore};
 pub use import::{IMPORT_FORMAT, IMPORT_PART_BYTES, Import, ImportPart, ImportPhase, StartImport};
@@ -63,8 +63,8 @@ pub use standby::{
 pub use token::{CreateToken, Token};
 pub use token_keys::{TOKEN_KEYS_FORMAT, TOKEN_KEYS_MAX, TokenKeys};
 pub use topology::{
-    ChangeFormatLevel, ChangeLeader, ChangeMembers, END_FORMAT, Group, GroupList, Member, Node, NodeList,
-    Problem, ProblemKind, RaftState, Role,
+    ChangeFormatLevel, ChangeLeader, ChangeMembers, DiskSpace, END_FORMAT, Group, GroupList, Member, Node,
+    NodeList, Problem, ProblemKind, RaftState, Role,
 };
 pub use transfer::{
     BANDWIDTH_MIN, COPY_TIMEOUT_MS, CopyProgress, Grant, RemoteSource, RequestGrant, TransferRequest,

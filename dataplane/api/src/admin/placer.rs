@@ -3,6 +3,9 @@
 
 use super::FleetGroup;
 
+/// Stands in for the capacity of a group that has no `fleet.capacity_bytes`.
+const USUAL_BYTES: u64 = 1 << 40;
+
 impl FleetGroup {
     /// Why the group takes no database now.
     pub fn refusal(&self) -> Option<String> {
@@ -14,13 +17,17 @@ impl FleetGroup {
     /// How much of its room and of its cores the group uses. Both count, so that load decides between groups
     /// of equal size and size between idle ones. Load counts in tenths, or its noise would outweigh the size.
     fn pressure(&self) -> f64 {
-        self.databases as f64 / self.databases_max.max(1) as f64
-            + (10.0 * self.load / self.cores).floor() / 10.0
+        let by_count = self.databases as f64 / self.databases_max.max(1) as f64;
+        let by_bytes = self.size_bytes as f64 / self.capacity_bytes.unwrap_or(USUAL_BYTES).max(1) as f64;
+        by_count.max(by_bytes) + (10.0 * self.load / self.cores).floor() / 10.0
     }
 }
 
-/// Returns the better of two groups that take a database in `region`, or why there is none. The number
-/// `random` selects the two. Many creates at once would all pick the same group if they took the best one.
+/// Returns the best of a few groups that take a database in `region`, or why there is none. The number
+/// `random` selects them. Many creates at once would all pick the same group if they took the best of all.
+///
+/// It compares a quarter of the groups, and at least two. With fewer, a new group would get so few creates
+/// that the old groups of a large fleet keep growing.
 pub fn place<'a>(
     groups: &'a [FleetGroup],
     region: Option<&str>,
@@ -29,11 +36,16 @@ pub fn place<'a>(
     let is_there = |group: &&FleetGroup| region.is_none() || group.region.as_deref() == region;
     let there = Vec::from_iter(groups.iter().filter(is_there));
     let mut open = Vec::from_iter(there.iter().copied().filter(|group| group.refusal().is_none()));
-    let draw = |bits: u32| (!open.is_empty()).then(|| open.swap_remove(bits as usize % open.len()));
-    let two = [random as u32, (random >> 32) as u32]
+    let mut bits = random;
+    let mut drawn = Vec::new();
+    for _ in 0..(open.len() / 4).max(2).min(open.len()) {
+        drawn.push(open.swap_remove((bits >> 32) as usize % open.len()));
+        // A step of a linear congruential generator, whose high bits are the random ones.
+        bits = bits.wrapping_mul(0x9e37_79b9_7f4a_7c15).wrapping_add(1);
+    }
+    let best = drawn
         .into_iter()
-        .filter_map(draw);
-    let best = two.min_by(|a, b| a.pressure().total_cmp(&b.pressure()));
+        .min_by(|a, b| a.pressure().total_cmp(&b.pressure()));
     best.ok_or_else(|| match region.filter(|_| there.is_empty()) {
         Some(region) => format!("the fleet has no group in the region \"{region}\""),
         None => {

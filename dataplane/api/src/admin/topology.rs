@@ -93,6 +93,18 @@ pub struct Group {
     /// Present if that standby has taken over. This group then serves nothing and forwards its clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaced_by: Option<Successor>,
+    /// The file system of this member's data directory.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk: Option<DiskSpace>,
+}
+
+/// The size of a file system, and the space that is left on it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct DiskSpace {
+    /// Its size.
+    pub size_bytes: u64,
+    /// The free space, and that of the disk cache, which gives way.
+    pub available_bytes: u64,
 }
 
 /// The format level that a group needs before it can be deleted.

@@ -1,9 +1,9 @@
 //! Drains a group: its leader moves each database to the first standby target that has capacity for it. In a
-//! fleet, the placer chooses among those, or without any among the other groups of the region.
+//! fleet, the placer chooses among those, or among the other groups of the region ([`DrainTo`]).
 
-use super::Placement;
 use super::checks::check_capacity;
 use super::driver::wait_for_record;
+use super::{DrainTo, Placement};
 use futures::{StreamExt, stream};
 use orion_api::GroupName;
 use orion_api::admin::{DrainStatus, FleetGroup, OperationId, PlacementCause, Refusal, StartMove};
@@ -90,7 +90,8 @@ fn choose_target(placement: &Placement, hosted: &Hosted) -> Result<GroupName, St
     );
     if let Some(fleet) = placement.fleet() {
         let region = placement.summary(fleet, hosted).region;
-        let is_target = |group: &FleetGroup| match targets.is_empty() {
+        let spreads = targets.is_empty() || fleet.live.lock().drain_to == DrainTo::Fleet;
+        let is_target = |group: &FleetGroup| match spreads {
             true => group.name != *name && group.region == region,
             false => targets.contains(&group.name),
         };

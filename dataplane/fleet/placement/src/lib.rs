@@ -75,7 +75,7 @@ use std::sync::atomic::Ordering;
 use tokio::sync::{Semaphore, watch};
 
 pub use drain::status as drain_status;
-pub use fleet::{Fleet, FleetLive, FleetSettings, pinned_at_creation};
+pub use fleet::{DrainTo, Fleet, FleetLive, FleetSettings, pinned_at_creation};
 pub use probe::probe_forwarding;
 
 const DEFAULT_DRAIN_TIMEOUT_MS: u64 = 5_000;

@@ -13,10 +13,10 @@ use futures::{StreamExt, TryStreamExt, stream};
 use openraft::ServerState;
 use orion_api::admin::{
     AppliedObject, BlobMetrics, ChangeDatabase, ChangeFormatLevel, ChangeLeader, ChangeMembers, Controls,
-    CreateDatabase, Database, DatabaseChecksum, DatabaseList, DatabaseState, Erasure, Group, GroupList,
-    IdempotencyMetrics, Limits, ListDatabases, Member, Metrics, Node as NodeObject, NodeList, ObjectList,
-    Parent, PlacementCause, PlacementMetrics, RaftMetrics, RaftState, Role, Selector, StorageMetrics,
-    TOKEN_KEYS_MAX, TokenKeys, WriteActivity,
+    CreateDatabase, Database, DatabaseChecksum, DatabaseList, DatabaseState, DiskSpace, Erasure, Group,
+    GroupList, IdempotencyMetrics, Limits, ListDatabases, Member, Metrics, Node as NodeObject, NodeList,
+    ObjectList, Parent, PlacementCause, PlacementMetrics, RaftMetrics, RaftState, Role, Selector,
+    StorageMetrics, TOKEN_KEYS_MAX, TokenKeys, WriteActivity,
 };
 use orion_api::{Code, DatabaseId, DatabaseName, GroupName, LogIndex, NodeId};
 use orion_core::clock::now_ms;
@@ -307,7 +307,16 @@ impl NodeAdmin {
             root_keys: group.keys().fingerprints(),
             remote_standby: self.placement.remote_standby(hosted),
             replaced_by: group.catalog.replaced_by(),
+            disk: self.disk_space(),
         }
+    }
+
+    fn disk_space(&self) -> Option<DiskSpace> {
+        let system = rustix::fs::statvfs(&self.node.options().data_dir).ok()?;
+        Some(DiskSpace {
+            size_bytes: system.f_blocks * system.f_frsize,
+            available_bytes: system.f_bavail * system.f_frsize + self.node.reclaimable_disk_bytes(),
+        })
     }
 }
 

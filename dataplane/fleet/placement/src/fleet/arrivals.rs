@@ -3,7 +3,7 @@
 //! The source writes an announcement into the move's mailbox, and then calls the target. The call needs no
 //! token, because the target acts only on what it reads from the store.
 
-use super::{Fleet, no_fleet};
+use super::{Fleet, PEER_TIMEOUT, no_fleet};
 use crate::target::{arrival_of_record, settle_answer};
 use crate::{Error, Placement, failed};
 use http::{Request, header};
@@ -15,7 +15,7 @@ use orion_session::directory::{Asker, Need};
 use orion_web::Body;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-use std::time::Duration;
+use tokio::time::timeout;
 
 pub(super) const ROUTE: &str = "/fleet/arrivals";
 
@@ -86,10 +86,15 @@ impl Fleet {
     /// Why a group on other servers cannot take a database, as far as its report shows. `None` if it is not
     /// in the fleet. The group checks again when it hears of the move.
     pub(crate) async fn check_arrival(&self, target: &GroupName) -> Result<Option<ArrivalCheck>, Error> {
-        let groups = self
-            .groups(Duration::from_secs(1).min(self.settings.interval))
-            .await?;
-        Ok(groups.iter().find(|group| group.name == *target).map(|group| {
+        let report = match timeout(PEER_TIMEOUT, self.reports.get(target)).await {
+            Ok(Ok(report)) => report,
+            // The last report that was read must do.
+            _ => {
+                let groups = self.groups(self.settings.interval).await?;
+                groups.into_iter().find(|group| group.name == *target)
+            }
+        };
+        Ok(report.map(|group| {
             let reason = match group.closed {
                 Some(_) => RefusalReason::NotSchedulable,
                 None => RefusalReason::NoRoom,

@@ -59,12 +59,27 @@ pub struct FleetSettings {
 }
 
 /// The settings that can change while a server runs.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FleetLive {
     /// Additional CA certificates to trust for other groups (PEM).
     pub ca: Option<String>,
     /// What its groups do with the rebalancer's plan.
     pub rebalance: Rebalance,
+    /// The size of the databases at which each of its groups counts as full.
+    pub capacity_bytes: Option<u64>,
+    /// Where a drain moves the databases of its groups.
+    pub drain_to: DrainTo,
+}
+
+/// Where a drain moves the databases of a group that has standby targets.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum DrainTo {
+    /// To those targets.
+    #[default]
+    Standbys,
+    /// To all other groups of its region.
+    Fleet,
 }
 
 /// One node's view of its fleet.
@@ -72,7 +87,7 @@ pub struct Fleet {
     /// Finds the databases of other groups.
     pub directory: Arc<Directory>,
     settings: FleetSettings,
-    rebalance: parking_lot::Mutex<Rebalance>,
+    pub(crate) live: parking_lot::Mutex<FleetLive>,
     url: String,
     reports: Reports,
     relays: Relays,
@@ -98,7 +113,7 @@ impl Fleet {
         Fleet {
             relays: Relays::new(Some(Arc::clone(&directory))),
             url: settings.url.clone().unwrap_or(listen_url),
-            rebalance: settings.live.rebalance.into(),
+            live: settings.live.clone().into(),
             known: parking_lot::Mutex::default(),
             reading: tokio::sync::Mutex::default(),
             directory,
@@ -114,26 +129,56 @@ impl Fleet {
 
     /// Applies settings that were reloaded.
     pub fn reload(&self, live: FleetLive) {
-        *self.rebalance.lock() = live.rebalance;
-        self.directory.trust(live.ca);
+        self.directory.trust(live.ca.clone());
+        *self.live.lock() = live;
     }
 
-    /// The reports, read at most `age` ago. While the store is out, the last ones that were read.
+    /// The reports, read about `age` ago at most. While the store is out, the last ones that were read.
+    ///
+    /// INVARIANT: what every leader does periodically asks for an age of an interval or more, and so reads the
+    /// digest. Tested by `the_reads_of_reports_grow_with_the_groups_and_not_with_their_square`.
     pub(crate) async fn groups(&self, age: Duration) -> Result<Vec<FleetGroup>, Error> {
         let (asked_at, _one) = (Instant::now(), self.reading.lock().await);
         let read_at = self.known.lock().read_at;
         if read_at.is_none_or(|at| at + age < asked_at) {
             let began = Instant::now();
-            let read = timeout(PEER_TIMEOUT, self.reports.all()).await;
+            let read = async {
+                match age >= self.settings.interval {
+                    // The slack lets one leader renew the digest before all readers find it too old.
+                    true => self.reports.recent(age + age / 2).await,
+                    false => Ok((self.reports.all().await?, Duration::ZERO)),
+                }
+            };
+            let read = timeout(PEER_TIMEOUT, read).await;
             let mut known = self.known.lock();
             match read {
-                Ok(Ok(groups)) => (known.groups, known.read_at) = (groups, Some(began)),
+                Ok(Ok((groups, elapsed))) => {
+                    known.groups = groups;
+                    known.read_at = Some(
+                        began
+                            .checked_sub(elapsed.saturating_sub(age / 2))
+                            .unwrap_or(began),
+                    );
+                }
                 _ if read_at.is_some() => known.read_at = Some(Instant::now()),
                 Ok(Err(error)) => return Err(unreadable(&error)),
                 Err(error) => return Err(unreadable(&error)),
             }
         }
         Ok(self.known.lock().groups.clone())
+    }
+
+    /// Renews the digest if `group` is the first of those whose leaders read it in every interval.
+    async fn share_reports(&self, group: &GroupName) {
+        let recent_ms = now_ms().saturating_sub(3 * self.settings.interval.as_millis() as u64);
+        let reads =
+            |report: &&FleetGroup| report.rebalance == Rebalance::Auto && report.reported_at_ms >= recent_ms;
+        let is_first =
+            (self.known.lock().groups.iter().find(reads)).is_some_and(|first| first.name == *group);
+        if is_first {
+            // After a failure, the next reader renews it.
+            let _ = timeout(PEER_TIMEOUT, self.reports.recent(Duration::ZERO)).await;
+        }
     }
 
     /// The groups and the plan.
@@ -146,6 +191,7 @@ impl Fleet {
             name: self.settings.name.clone(),
             waiting: rebalancer::waiting(&reports, now_ms(), interval_ms).filter(|_| !plan.is_empty()),
             full_in_days: growth::full_in_days(&groups),
+            interval_ms: Some(interval_ms),
             groups,
             plan,
         })

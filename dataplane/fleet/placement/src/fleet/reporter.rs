@@ -2,7 +2,7 @@
 //! of its databases.
 
 use super::rebalancer::{self, NO_RETURN_MS, REST_MS};
-use super::{Fleet, misfit, placed};
+use super::{Fleet, growth, misfit, placed};
 use crate::driver::wait_for_record;
 use crate::{ClientTransport, Placement, manifest_objects};
 use futures::{StreamExt, stream};
@@ -28,9 +28,6 @@ const WARM_UP: u32 = 6;
 
 /// The approximate CPU time of a short request, which is not measured.
 const REQUEST_COST: Duration = Duration::from_micros(50);
-
-/// A group's growth is measured over one to two of these periods.
-const GROWTH_MS: u64 = 86_400_000;
 
 /// LIMIT: the moves that the rebalancer runs at a time for one group.
 const MOVES_AT_ONCE: usize = 4;
@@ -82,10 +79,11 @@ impl Meter {
 }
 
 impl Placement {
-    /// The part of a report that every member knows, with the load of the last one.
+    /// The part of a report that every member knows, with the load and the size of the last one.
     pub(crate) fn summary(&self, fleet: &Fleet, hosted: &Hosted) -> FleetGroup {
         let (group, settings) = (&hosted.group, hosted.placement());
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        let live = fleet.live.lock().clone();
         let known = fleet.known.lock();
         let last = known.groups.iter().find(|it| it.name == group.name);
         let closed = match (settings.drain, settings.accepts_moves) {
@@ -100,7 +98,7 @@ impl Placement {
             url: fleet.url.clone(),
             reported_at_ms: now_ms(),
             region: (settings.home_region).or_else(|| self.node.options().topology.region.clone()),
-            rebalance: *fleet.rebalance.lock(),
+            rebalance: live.rebalance,
             format_level: group.catalog.format_level(),
             requires_tokens: self.auth.needs_tokens(),
             token_keys: self.auth.public_keys().unwrap_or_default(),
@@ -110,11 +108,16 @@ impl Placement {
             unsettled: None,
             databases: (group.catalog.served() + group.catalog.moves.arrivals()) as u64,
             databases_max: hosted.databases_max.load(Ordering::Relaxed) as u64,
-            size_bytes: 0,
+            size_bytes: last.map_or(0, |last| last.size_bytes),
+            capacity_bytes: live.capacity_bytes,
+            pinned: 0,
+            dropped: 0,
             requests_per_second: 0.0,
             load: last.map_or(0.0, |last| last.load),
             cores: cores as f64 / self.node.hosted().len() as f64,
-            earlier: last.map(|last| last.earlier.clone()).unwrap_or_default(),
+            earlier: Vec::new(),
+            earlier_bytes: Vec::new(),
+            weekly_peaks: Vec::new(),
             moving: 0,
             moved_at_ms: 0,
             movable: Vec::new(),
@@ -126,12 +129,8 @@ impl Placement {
         let now_ms = report.reported_at_ms;
         let records = catalog.moves.all();
         report.moving = records.iter().filter(|it| it.stage.is_running()).count() as u64;
-        report.moved_at_ms = records.iter().map(|it| it.updated_at_ms).max().unwrap_or(0);
+        report.moved_at_ms = moved_at_ms(hosted);
         report.unsettled = self.unsettled(fleet, hosted, meter);
-        if (report.earlier.last()).is_none_or(|(at_ms, _)| now_ms.saturating_sub(*at_ms) > GROWTH_MS) {
-            report.earlier.drain(..report.earlier.len().saturating_sub(1));
-            report.earlier.push((now_ms, report.databases));
-        }
         let rebalanced = |database: &Database, within_ms: u64| {
             let placed = database.policy().placed()?;
             (placed.cause()?.is_rebalancing() && now_ms.saturating_sub(placed.at_ms) < within_ms)
@@ -139,6 +138,7 @@ impl Placement {
         };
         let (manifests, mut movable) = (manifest_objects(catalog), Vec::new());
         report.load = 0.0;
+        report.size_bytes = 0;
         let offers = Vec::from_iter(fleet.known.lock().groups.iter().map(|it| it.durability));
         // INVARIANT: the rebalancer ends no standby in another root. Tested by
         // `the_rebalancer_leaves_a_database_with_a_standby_in_another_root`.
@@ -147,7 +147,11 @@ impl Placement {
             && offers
                 .iter()
                 .any(|offered| offered.greatest < Durability::Standby);
-        for database in catalog.all().into_iter().filter(|it| it.is_owned()) {
+        for database in catalog.all() {
+            report.dropped += u64::from(database.unpurged_since_ms().is_some());
+            if !database.is_owned() {
+                continue;
+            }
             let ([load, requests], size) = (
                 meter.of(&database, now_ms),
                 database.published.load().extent.bytes(),
@@ -156,11 +160,13 @@ impl Placement {
             report.requests_per_second += requests;
             report.size_bytes += size;
             let needed = hosted.group.needed_durability(&database);
-            let stays = self.is_pinned(hosted, &database)
+            let is_bound = self.is_pinned(hosted, &database)
                 || !offers.iter().all(|offered| needed.is_met_by(*offered))
                 || ends_standby
                 || own_standbys.contains(&database.id)
-                || manifests.contains_key(&database.id)
+                || manifests.contains_key(&database.id);
+            report.pinned += u64::from(is_bound);
+            let stays = is_bound
                 || rebalanced(&database, REST_MS).is_some()
                 || database.is_corrupt.load(Ordering::Relaxed);
             movable.extend((!stays).then_some((database, load, size)));
@@ -208,6 +214,16 @@ impl Placement {
     }
 }
 
+/// When one of the group's moves last made progress.
+fn moved_at_ms(hosted: &Hosted) -> u64 {
+    let records = hosted.group.catalog.moves.all();
+    records
+        .iter()
+        .map(|record| record.updated_at_ms)
+        .max()
+        .unwrap_or(0)
+}
+
 /// Keeps the group's report current. Runs for one term.
 pub(crate) async fn report(placement: Arc<Placement>, hosted: Arc<Hosted>) {
     let Some(fleet) = placement.fleet() else { return };
@@ -222,16 +238,21 @@ pub(crate) async fn report(placement: Arc<Placement>, hosted: Arc<Hosted>) {
         sums: HashMap::new(),
     };
     // The last leader's report has the group's growth.
-    while fleet.groups(Duration::ZERO).await.is_err() {
-        sleep(interval).await;
-    }
+    let mut last = loop {
+        match fleet.groups(Duration::ZERO).await {
+            Ok(reports) => break reports.into_iter().find(|report| report.name == group.name),
+            Err(_) => sleep(interval).await,
+        }
+    };
     let (mut changes, mut has_failed) = (group.catalog.placement_changes(), false);
     let mut misfits = None;
     while !group.catalog.has_ended() {
         let settings = hosted.placement();
         // A group that was taken over must not come back into the fleet.
         if group.has_lease() && group.superseded().is_none() && group.catalog.replaced_by().is_none() {
-            let report = placement.full_report(fleet, &hosted, &meter);
+            let mut report = placement.full_report(fleet, &hosted, &meter);
+            growth::record(&mut report, last.take());
+            last = Some(report.clone());
             let put = fleet.reports.put(&report).await;
             if let Some(error) = put.as_ref().err().filter(|_| !has_failed) {
                 tracing::warn!(group = %group.name, error = error_chain::text(error), "cannot report to the fleet; retrying");
@@ -263,21 +284,29 @@ pub(crate) async fn report(placement: Arc<Placement>, hosted: Arc<Hosted>) {
 /// Starts the planned moves of the group's databases. Runs for one term.
 pub(crate) async fn rebalance(placement: Arc<Placement>, hosted: Arc<Hosted>) {
     let Some(fleet) = placement.fleet() else { return };
+    let name = &hosted.group.name;
     loop {
         sleep(fleet.settings.interval).await;
-        if *fleet.rebalance.lock() != Rebalance::Auto {
+        if fleet.live.lock().rebalance != Rebalance::Auto {
             continue;
         }
-        let described = fleet.describe(Duration::ZERO).await.ok();
-        let plan = described.filter(|it| it.waiting.is_none()).map(|it| it.plan);
-        let own = plan
-            .into_iter()
-            .flatten()
-            .filter(|it| it.source_group == hosted.group.name);
-        let one = |planned| carry_out(&placement, &hosted, planned);
-        stream::iter(Vec::from_iter(own))
-            .for_each_concurrent(MOVES_AT_ONCE, one)
-            .await;
+        fleet.share_reports(name).await;
+        let Ok(mut described) = fleet.describe(fleet.settings.interval).await else {
+            continue;
+        };
+        described.plan.retain(|planned| planned.source_group == *name);
+        if described.plan.is_empty() || described.waiting.is_some() {
+            continue;
+        }
+        // The digest may be from before this group's last moves.
+        let moved_at_ms = moved_at_ms(&hosted);
+        let is_current = |report: &FleetGroup| report.name == *name && report.reported_at_ms > moved_at_ms;
+        if described.groups.iter().any(is_current) {
+            let one = |planned| carry_out(&placement, &hosted, planned);
+            stream::iter(described.plan)
+                .for_each_concurrent(MOVES_AT_ONCE, one)
+                .await;
+        }
     }
 }
 

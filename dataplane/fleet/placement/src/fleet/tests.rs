@@ -2,7 +2,7 @@
 
 #![allow(clippy::print_stdout, reason = "the figures of a simulation")]
 
-use super::growth::full_in_days;
+use super::growth::{full_in_days, record};
 use super::rebalancer::{NO_RETURN_MS, REST_MS, offer, plan, waiting};
 use orion_api::DatabaseId;
 use orion_api::admin::{DatabaseLoad, FleetGroup, PlacementCause, Rebalance, place};
@@ -30,10 +30,15 @@ fn group(number: usize, databases: u64) -> FleetGroup {
         databases,
         databases_max: 100_000,
         size_bytes: 0,
+        capacity_bytes: None,
+        pinned: 0,
+        dropped: 0,
         requests_per_second: 0.0,
         load: 0.0,
         cores: 8.0,
         earlier: Vec::new(),
+        earlier_bytes: Vec::new(),
+        weekly_peaks: Vec::new(),
         moving: 0,
         moved_at_ms: 0,
         movable: Vec::new(),
@@ -80,6 +85,67 @@ fn the_fleet_is_full_when_its_growth_has_used_its_room() {
         (group.reported_at_ms, group.earlier) = (24 * HOUR_MS, vec![(0, before)]);
     }
     assert_eq!(full_in_days(&groups), Some(5.0));
+}
+
+/// Reports every hour for so many days, with the figures that `change` sets for that hour.
+fn after_days(days: u64, change: impl Fn(&mut FleetGroup, u64)) -> FleetGroup {
+    let mut last = None;
+    for hour in 0..=24 * days {
+        let mut report = group(0, 10);
+        report.reported_at_ms = hour * HOUR_MS;
+        change(&mut report, hour);
+        record(&mut report, last);
+        last = Some(report);
+    }
+    last.expect("a report")
+}
+
+#[test]
+fn the_forecast_counts_bytes_if_all_groups_have_a_capacity() {
+    let mut growing = after_days(10, |report, hour| report.size_bytes = hour * 1000);
+    assert_eq!(full_in_days(std::slice::from_ref(&growing)), None);
+    growing.capacity_bytes = Some(15 * 24_000);
+    let days = full_in_days(std::slice::from_ref(&growing)).expect("it grows");
+    assert!((days - 5.0).abs() < 1e-6, "{days}");
+    assert_eq!(full_in_days(&[growing, group(1, 0)]), None);
+}
+
+#[test]
+fn the_forecast_follows_the_trend_of_the_load_and_not_its_rhythm() {
+    let is_busy = |hour: u64| hour % 24 >= 12 && hour / 24 % 7 < 5;
+    for days in 0..30 {
+        let steady = after_days(days, |report, hour| {
+            report.load = if is_busy(hour) { 6.0 } else { 0.5 }
+        });
+        assert_eq!(full_in_days(&[steady]), None, "after {days} days");
+    }
+    // Each week needs one more of the eight cores, and the fourth has needed four.
+    let growing = after_days(27, |report, hour| {
+        report.load = if is_busy(hour) {
+            (1 + hour / 168) as f64
+        } else {
+            0.5
+        };
+    });
+    assert_eq!(full_in_days(&[growing]), Some(28.0));
+}
+
+#[test]
+fn the_placer_avoids_a_group_whose_few_databases_are_large() {
+    let mut groups = [group(0, 10), group(1, 20_000)];
+    groups[0].size_bytes = 100 << 30;
+    assert_eq!(place(&groups, None, 0), Ok(&groups[0]));
+    groups[0].capacity_bytes = Some(200 << 30);
+    assert_eq!(place(&groups, None, 0), Ok(&groups[1]));
+}
+
+#[test]
+fn a_new_group_of_a_large_fleet_gets_a_quarter_of_the_creates() {
+    let groups = Vec::from_iter((0..100).map(|number| group(number, if number == 37 { 0 } else { 50_000 })));
+    let mut rng = SmallRng::seed_from_u64(1);
+    let is_new = |_: &u32| place(&groups, None, rng.random()) == Ok(&groups[37]);
+    let count = (0..4000).filter(is_new).count();
+    assert!((900..1100).contains(&count), "{count}");
 }
 
 #[test]

@@ -2,21 +2,39 @@
 //!
 //! A group's leader overwrites its report. No report decides who owns a database, so a stale one only
 //! misdirects a request.
+//!
+//! The *digest* at `fleets/<fleet>.digest` is a copy of all reports. A reader that finds it too old reads the
+//! reports and replaces it. So the fleet reads each report about once in an interval, however many nodes ask.
 
 use super::{Chains, Error, record};
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::path::Path;
 use orion_api::GroupName;
 use orion_api::admin::FleetGroup;
+use orion_core::clock::now_ms;
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
 
 /// Reports that are read concurrently.
 const READS: usize = 32;
+
+/// A reader gives up on writing the digest after this time. Some stores allow one write a second to a name.
+const DIGEST_WRITE_TIME: Duration = Duration::from_secs(1);
+
+#[derive(Serialize, Deserialize)]
+struct Digest {
+    /// When its writer began to read the reports.
+    read_at_ms: u64,
+    groups: Vec<FleetGroup>,
+}
 
 /// The reports of one fleet.
 #[derive(Clone, Debug)]
 pub struct Reports {
     chains: Chains,
     folder: Path,
+    /// Outside the folder, where older releases take every object for a report.
+    digest: Path,
 }
 
 impl Chains {
@@ -25,6 +43,7 @@ impl Chains {
         Reports {
             chains: self.clone(),
             folder: Path::from("fleets").join(fleet),
+            digest: Path::from("fleets").join(format!("{fleet}.digest")),
         }
     }
 }
@@ -57,9 +76,31 @@ impl Reports {
             .collect())
     }
 
+    /// All reports as they were at most `age` ago, and the time since then. Usually one request.
+    pub async fn recent(&self, age: Duration) -> Result<(Vec<FleetGroup>, Duration), Error> {
+        let store = self.chains.store();
+        // A digest that cannot be decoded, or whose writer's clock is ahead, is replaced like an old one.
+        if let Some(found) = store.get(&self.digest).await?
+            && let Ok(digest) = record::decode::<Digest>(&self.digest, &found)
+            && let Some(elapsed) = now_ms().checked_sub(digest.read_at_ms).map(Duration::from_millis)
+            && elapsed <= age
+        {
+            return Ok((digest.groups, elapsed));
+        }
+        let digest = Digest {
+            read_at_ms: now_ms(),
+            groups: self.all().await?,
+        };
+        let write = store.put(&self.digest, record::encode(&self.digest, &digest));
+        // After a failure, the next reader writes it.
+        let _ = tokio::time::timeout(DIGEST_WRITE_TIME, write).await;
+        Ok((digest.groups, Duration::ZERO))
+    }
+
     /// Removes a group from the fleet.
     pub async fn delete(&self, group: &GroupName) -> Result<(), Error> {
-        Ok(self.chains.store().delete_all(vec![self.path(group)]).await?)
+        let paths = vec![self.path(group), self.digest.clone()];
+        Ok(self.chains.store().delete_all(paths).await?)
     }
 
     async fn read(&self, path: Path) -> Result<Option<FleetGroup>, Error> {
