@@ -1,4 +1,4 @@
--- The health of a ReplicationGroup, Database or PlacementMove for Argo CD, which passes the object in `obj`.
+-- The health of a Fleet, ReplicationGroup, Database or PlacementMove for Argo CD, which passes the object in `obj`.
 local status = obj.status or {}
 local conditions = {}
 for _, condition in ipairs(status.conditions or {}) do

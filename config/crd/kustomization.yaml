@@ -1,4 +1,5 @@
 resources:
 - orion-db.dev_databases.yaml
+- orion-db.dev_fleets.yaml
 - orion-db.dev_placementmoves.yaml
 - orion-db.dev_replicationgroups.yaml

@@ -17,10 +17,13 @@ spec:
     - apiGroups: [orion-db.dev]
       apiVersions: ["*"]
       operations: [CREATE, UPDATE]
-      resources: [replicationgroups]
+      resources: [replicationgroups, fleets]
   matchConditions:
   - name: sets-the-spec
     expression: oldObject == null || object.spec != oldObject.spec
+  variables:
+  - name: spec
+    expression: "request.resource.resource == 'fleets' ? object.spec.template.spec : object.spec"
   validations:
   - expression: >-
       authorizer.group('').resource('pods').namespace(request.namespace).check('create').allowed() ||
@@ -30,8 +33,8 @@ spec:
       a group's spec chooses the image, ServiceAccount and Secrets of its pods, so it needs the right to create pods or StatefulSets
       in this namespace; a Database needs neither
   - expression: >-
-      !has(object.spec.tls) || !has(object.spec.tls.issuerRef) || !has(object.spec.tls.issuerRef.kind) ||
-      object.spec.tls.issuerRef.kind != 'ClusterIssuer' ||
+      !has(variables.spec.tls) || !has(variables.spec.tls.issuerRef) || !has(variables.spec.tls.issuerRef.kind) ||
+      variables.spec.tls.issuerRef.kind != 'ClusterIssuer' ||
       authorizer.group('cert-manager.io').resource('certificates').namespace(request.namespace).check('create').allowed()
     reason: Forbidden
     message: >-
@@ -39,16 +42,16 @@ spec:
       Certificates in this namespace
   # The scope of an external issuer is unknown, so it counts as cluster-wide.
   - expression: >-
-      (object.spec.?tls.?clientCertificate.?issuerRef.?kind.orValue('Issuer') == 'Issuer' &&
-      object.spec.?tls.?clientCertificate.?issuerRef.?group.orValue('cert-manager.io') == 'cert-manager.io') ||
+      (variables.spec.?tls.?clientCertificate.?issuerRef.?kind.orValue('Issuer') == 'Issuer' &&
+      variables.spec.?tls.?clientCertificate.?issuerRef.?group.orValue('cert-manager.io') == 'cert-manager.io') ||
       authorizer.group('cert-manager.io').resource('certificates').namespace(request.namespace).check('create').allowed()
     reason: Forbidden
     message: >-
       tls.clientCertificate with a ClusterIssuer or an external issuer gives a group's pods a certificate for any name, so it needs
       the right to create Certificates in this namespace
   - expression: >-
-      !object.spec.?services.?templates.hasValue() ||
-      dyn(object.spec.services.templates).all(name, !has(dyn(object.spec.services.templates)[name].spec)) ||
+      !variables.spec.?services.?templates.hasValue() ||
+      dyn(variables.spec.services.templates).all(name, !has(dyn(variables.spec.services.templates)[name].spec)) ||
       authorizer.group('').resource('services').namespace(request.namespace).check('create').allowed()
     reason: Forbidden
     message: >-

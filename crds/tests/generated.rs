@@ -92,6 +92,7 @@ fn check(schema: &Value, path: &str) {
 /// Every reason that a condition can have, from the modules that hold them.
 fn reasons() -> Vec<String> {
     let sources = [
+        include_str!("../src/fleet/status.rs"),
         include_str!("../src/group/status.rs"),
         include_str!("../src/database/status.rs"),
         include_str!("../src/placement_move/status.rs"),

@@ -26,6 +26,9 @@ pub const CONTAINER: &str = "orion";
 pub const GROUP: &str = "orion-db.dev/group";
 /// Label: the fleet's name, on the pods of its groups and on the objects that they share.
 pub const FLEET: &str = "orion-db.dev/fleet";
+/// Label of a group: the Fleet that has created it and manages it. An owner reference would delete the group
+/// with its Fleet.
+pub const MANAGED_BY_FLEET: &str = "orion-db.dev/managed-by-fleet";
 /// Label: the member set.
 pub const SET: &str = "orion-db.dev/set";
 /// Label: the member, which is its StatefulSet's name.
@@ -58,6 +61,12 @@ pub const GENERATION: &str = "orion-db.dev/generation";
 pub const REMOVED: &str = "orion-db.dev/removed-from";
 /// Annotation of a PlacementMove that the rebalancer has planned: the figures that called for it.
 pub const REASON: &str = "orion-db.dev/reason";
+/// Annotation of a Fleet's group: the hash of the template that it has.
+pub const REVISION: &str = "orion-db.dev/revision";
+/// Annotation of a Fleet's group: when it got that template.
+pub const UPDATED_AT: &str = "orion-db.dev/updated-at";
+/// Annotation of a Fleet's group: when the Fleet chose to remove it.
+pub const RETIRED_AT: &str = "orion-db.dev/retired-at";
 /// What all annotations of ours begin with.
 pub const PREFIX: &str = "orion-db.dev/";
 

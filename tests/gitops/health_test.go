@@ -59,7 +59,7 @@ func TestAStatusOfAnOlderSpecIsInProgress(t *testing.T) {
 }
 
 func TestANewObjectIsInProgress(t *testing.T) {
-	for _, kind := range []string{"ReplicationGroup", "Database", "PlacementMove"} {
+	for _, kind := range []string{"Fleet", "ReplicationGroup", "Database", "PlacementMove"} {
 		t.Run(kind, func(t *testing.T) {
 			object := &unstructured.Unstructured{}
 			object.SetAPIVersion("orion-db.dev/v1alpha1")

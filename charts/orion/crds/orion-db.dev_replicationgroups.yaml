@@ -613,6 +613,20 @@ spec:
               fleet:
                 description: The fleet that the group joins. Its groups serve each other's databases behind one Service.
                 properties:
+                  capacity:
+                    description: The size of the group's databases at which the placer and the forecast take it for full.
+                    maxLength: 32
+                    pattern: "^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$"
+                    x-kubernetes-int-or-string: true
+                    x-kubernetes-validations:
+                    - message: must be a quantity such as 10Gi, 500Mi, 500m or 1024
+                      rule: isQuantity(string(self))
+                  drainTo:
+                    description: Where a drain moves the databases of a group that has standby groups.
+                    enum:
+                    - Standbys
+                    - Fleet
+                    type: string
                   name:
                     description: "The name of the fleet. Its groups are in one namespace, and share the Service `<name>-fleet`."
                     maxLength: 30
@@ -628,6 +642,11 @@ spec:
                     - Plan
                     - Auto
                     type: string
+                  recordMoves:
+                    description: |-
+                      With `rebalance: Auto`: whether each move becomes a PlacementMove. If false, the group's leader starts
+                      the moves itself, which is faster. Defaults to true.
+                    type: boolean
                 required:
                 - name
                 type: object
@@ -961,6 +980,16 @@ spec:
                     storage:
                       description: The persistent volume of each member.
                       properties:
+                        maxSize:
+                          description: |-
+                            Lets the operator expand a volume that is 80 % full by half, up to this size. The StorageClass must allow
+                            that.
+                          maxLength: 32
+                          pattern: "^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$"
+                          x-kubernetes-int-or-string: true
+                          x-kubernetes-validations:
+                          - message: must be a quantity such as 10Gi, 500Mi, 500m or 1024
+                            rule: isQuantity(string(self))
                         onScaleDown:
                           default: Retain
                           description: Whether the volume of a removed member is retained or deleted.
@@ -1210,6 +1239,15 @@ spec:
                 x-kubernetes-validations:
                 - message: "publicUrl: must be an http:// or https:// URL without a user or a query"
                   rule: "self.matches('^https?://([-_.a-zA-Z0-9]+|\\\\[[0-9a-fA-F:]+\\\\])(:[0-9]{1,5})?(/[^ ?#]*)?$')"
+              replaceUnreachableAfter:
+                description: |-
+                  A member is replaced when its Node has been unreachable for this long, and the group has a quorum without
+                  it. By default it is never replaced, and in a Fleet after 30m.
+                maxLength: 32
+                type: string
+                x-kubernetes-validations:
+                - message: must be a duration such as 500ms, 30s, 5m or 1h30m; write a day as 24h
+                  rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
               schedulable:
                 default: true
                 description: Whether Databases may be created here, and whether databases may move here.

@@ -105,13 +105,19 @@ securityContext:
 fetches only the metadata of all other Secrets. */}}
 {{- define "orion.rules" -}}
 - apiGroups: [orion-db.dev]
-  resources: [replicationgroups, databases]
+  resources: [fleets]
+  verbs: [get, list, watch]
+- apiGroups: [orion-db.dev]
+  resources: [replicationgroups]
+  verbs: [get, list, watch, create, patch, delete]
+- apiGroups: [orion-db.dev]
+  resources: [databases]
   verbs: [get, list, watch, patch]
 - apiGroups: [orion-db.dev]
   resources: [placementmoves]
   verbs: [get, list, watch, create, delete]
 - apiGroups: [orion-db.dev]
-  resources: [replicationgroups/status, databases/status, placementmoves/status]
+  resources: [fleets/status, replicationgroups/status, databases/status, placementmoves/status]
   verbs: [patch]
 # Needed where setting blockOwnerDeletion requires permission on the owner's finalizers.
 - apiGroups: [orion-db.dev]

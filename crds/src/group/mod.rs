@@ -16,7 +16,7 @@ pub use features::{
     Audit, Buckets, Dialect, Encryption, IdentityProvider, Insights, Mcp, Outbound, Protocols, TemplateRule,
     Traces, Webhooks,
 };
-pub use fleet::{Fleet, Rebalance};
+pub use fleet::{DrainTo, Fleet, Rebalance};
 pub use members::{AntiAffinity, Location, MemberSet, OnScaleDown, Pod, Resources, Role, Storage};
 pub use services::{
     IpFamily, IpFamilyPolicy, ServiceSettings, ServiceTemplate, ServiceTemplates, ServiceType, Services,
@@ -191,6 +191,10 @@ pub struct ReplicationGroupSpec {
     /// Standby groups, and what happens when the whole group is lost.
     #[serde(default)]
     pub failover: Failover,
+    /// A member is replaced when its Node has been unreachable for this long, and the group has a quorum without
+    /// it. By default it is never replaced, and in a Fleet after 30m.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replace_unreachable_after: Option<crate::Duration>,
     /// Where a write must be before it is acknowledged, for databases without a durability of their own.
     /// Omit it to leave the setting as it is, which is Quorum at first.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -1,8 +1,10 @@
-//! Builds the three CRDs and the YAML files that contain them.
+//! Builds the CRDs and the YAML files that contain them.
 
 use super::tidy::tidy;
 use super::{Rule, yaml};
-use crate::{API_GROUP, Database, NOT_OBSERVED, PlacementMove, ReplicationGroup, database, group};
+use crate::{
+    API_GROUP, Database, Fleet, NOT_OBSERVED, PlacementMove, ReplicationGroup, database, fleet, group,
+};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::CustomResourceExt;
 use serde_json::{Value, json};
@@ -11,6 +13,7 @@ use serde_json::{Value, json};
 pub fn crds() -> Result<Vec<Value>, serde_json::Error> {
     Ok(vec![
         finished(Database::crd(), &database::ROOT_RULES)?,
+        finished(Fleet::crd(), &fleet::ROOT_RULES)?,
         finished(PlacementMove::crd(), &[])?,
         finished(ReplicationGroup::crd(), &group::ROOT_RULES)?,
     ])
@@ -33,8 +36,17 @@ fn finished(crd: CustomResourceDefinition, rules: &[Rule]) -> Result<Value, serd
     tidy(schema);
     // A rule of this struct reads the field, and the server checks a default before it fills in what is below
     // it.
-    if let Some(default) = schema.pointer_mut("/properties/spec/properties/tls/default") {
-        *default = json!({ "issuer": "Operator" });
+    for spec in [
+        "/properties/spec",
+        "/properties/spec/properties/template/properties/spec",
+    ] {
+        if let Some(default) = schema.pointer_mut(&format!("{spec}/properties/tls/default")) {
+            *default = json!({ "issuer": "Operator" });
+        }
+    }
+    // The same holds for the rule that compares these two.
+    if let Some(default) = schema.pointer_mut("/properties/spec/properties/groups/default") {
+        *default = json!(fleet::GroupCount::default());
     }
     // kstatus takes an object without a status for ready, so Flux would not wait for the operator.
     let status = &mut schema["properties"]["status"];

@@ -2,6 +2,7 @@
 //! changes one field of a valid object. `orion_crds::admission` must reach the same verdict.
 
 mod database;
+mod fleet;
 mod group;
 mod placement_move;
 

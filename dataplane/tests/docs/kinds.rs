@@ -1,4 +1,4 @@
-//! The reference page of the three kinds, from the schemas of their CRDs.
+//! The reference page of the kinds, from the schemas of their CRDs.
 
 use orion_testkit::reference::{check, table};
 use serde_json::Value;
@@ -41,7 +41,10 @@ fn fields(schema: &Value, path: &str, rows: &mut Vec<[String; 4]>) {
         let path = format!("{path}.{name}");
         let meaning = field["description"].as_str().unwrap_or_default().to_owned();
         rows.push([format!("`{path}`"), type_of(field), default, meaning]);
-        fields(field, &path, rows);
+        // A Fleet's template repeats the spec of a group.
+        if path != "spec.template.spec" {
+            fields(field, &path, rows);
+        }
     }
 }
 

@@ -19,7 +19,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::Client;
 use orion_api::admin::Topology;
 use orion_crds::reference::GroupRef;
-use orion_crds::{Database, PlacementMove, ReplicationGroup};
+use orion_crds::{Database, Fleet, PlacementMove, ReplicationGroup};
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -38,6 +38,8 @@ pub enum Scope {
 /// What to reconcile after a change.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Target {
+    /// A Fleet.
+    Fleet(ObjectKey),
     /// A group.
     Group(ObjectKey),
     /// A database.
@@ -69,6 +71,8 @@ pub struct MachineSeen {
     pub location: Topology,
     /// Whether the Node is tainted as out of service.
     pub is_out_of_service: bool,
+    /// Since when the Node is tainted as unreachable, in Unix seconds.
+    pub unreachable_since: Option<i64>,
 }
 
 impl MachineSeen {
@@ -76,6 +80,7 @@ impl MachineSeen {
     pub fn of(node: &Node) -> MachineSeen {
         let taints = node.spec.as_ref().and_then(|spec| spec.taints.as_ref());
         let mut taints = taints.into_iter().flatten();
+        let unreachable = taints.clone().filter(|taint| taint.key == UNREACHABLE);
         let label = |name: &str| node.metadata.labels.as_ref()?.get(name).cloned();
         MachineSeen {
             location: Topology {
@@ -84,6 +89,9 @@ impl MachineSeen {
                 zone: label(ZONE),
             },
             is_out_of_service: taints.any(|taint| taint.key == OUT_OF_SERVICE),
+            unreachable_since: unreachable
+                .filter_map(|taint| Some(taint.time_added.as_ref()?.0.as_second()))
+                .min(),
         }
     }
 }
@@ -100,11 +108,16 @@ pub(crate) const CLOUD: &str = "orion-db.dev/cloud";
 /// Taint of a machine that does not come back.
 const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
 
+/// Taint of a machine whose kubelet has stopped reporting.
+const UNREACHABLE: &str = "node.kubernetes.io/unreachable";
+
 /// All that is watched.
 #[derive(Default)]
 pub struct Caches {
     /// Which namespaces.
     pub scope: Scope,
+    /// Fleets.
+    pub fleets: Store<Fleet>,
     /// Groups.
     pub groups: Store<ReplicationGroup>,
     /// Databases.
@@ -212,6 +225,14 @@ impl Caches {
             Entry::new(&set.metadata.clone(), set),
         );
         Ok(())
+    }
+
+    /// A Fleet as the server answered to a write of it.
+    pub(crate) fn wrote_fleet(&self, mut fleet: Fleet) {
+        watches::strip(&mut fleet);
+        let metadata = fleet.metadata.clone();
+        self.fleets
+            .put(ObjectKey::of(&metadata), Entry::new(&metadata, fleet));
     }
 
     /// A group as the server answered to a write of it.

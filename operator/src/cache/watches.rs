@@ -18,7 +18,7 @@ use kube::runtime::WatchStreamExt;
 use kube::runtime::watcher::{self, Event, watcher};
 use kube::{Api, Client, Resource};
 use orion_crds::{
-    Database, DatabaseStatus, NOT_OBSERVED, PlacementMove, PlacementMoveStatus, ReplicationGroup,
+    Database, DatabaseStatus, Fleet, NOT_OBSERVED, PlacementMove, PlacementMoveStatus, ReplicationGroup,
     ReplicationGroupStatus,
 };
 use serde::de::DeserializeOwned;
@@ -56,6 +56,7 @@ pub(super) async fn run(caches: Arc<Caches>, client: Client, wake: Wake, synced:
     let ours = format!("app.kubernetes.io/managed-by={}", names::MANAGER);
     let ours = watcher::Config::default().labels(&ours).page_size(PAGE);
     let all = watcher::Config::default().page_size(PAGE);
+    watches.full(&all, |caches| &caches.fleets, strip::<Fleet>);
     watches.full(&all, |caches| &caches.groups, strip_group);
     watches.full(&all, |caches| &caches.databases, strip_database);
     watches.full(&all, |caches| &caches.moves, strip_move);
@@ -238,6 +239,7 @@ async fn is_over(client: &Client, namespace: Option<&str>) -> bool {
 /// The resource to reconcile when this object changes.
 fn target<K: Resource<DynamicType = ()>, T>(key: &ObjectKey, entry: &Entry<T>) -> Option<Target> {
     match K::kind(&()).as_ref() {
+        "Fleet" => Some(Target::Fleet(key.clone())),
         "ReplicationGroup" => Some(Target::Group(key.clone())),
         "Database" => Some(Target::Database(key.clone())),
         "PlacementMove" => Some(Target::Move(key.clone())),

@@ -7,7 +7,8 @@ mod queue;
 
 use crate::cache::{Caches, Entry, ObjectKey, Scope, Target, Wake, home_of};
 use crate::effects::{
-    Endpoint, Error, Events, Shared, Writes, reconcile_database, reconcile_group, reconcile_move,
+    Endpoint, Error, Events, Shared, Writes, reconcile_database, reconcile_fleet, reconcile_group,
+    reconcile_move,
 };
 use crate::metrics::{Kind, Metrics};
 use crate::names;
@@ -94,6 +95,7 @@ pub struct Queues {
     groups: Queue<ObjectKey>,
     databases: Queue<ObjectKey>,
     moves: Queue<ObjectKey>,
+    fleets: Queue<ObjectKey>,
     /// INVARIANT: nothing is queued before this replica leads. A long-running standby would otherwise
     /// accumulate the names of all objects that ever existed. Tested by
     /// `of_two_replicas_one_acts_and_the_other_takes_over`.
@@ -107,6 +109,7 @@ impl Queues {
             Kind::Group => self.groups.depth(),
             Kind::Database => self.databases.depth(),
             Kind::Move => self.moves.depth(),
+            Kind::Fleet => self.fleets.depth(),
         }
     }
 }
@@ -186,7 +189,12 @@ impl Controller {
             .into_iter()
             .map(Target::Database);
         let moves = caches.moves.names(|_, _| true).into_iter().map(Target::Move);
-        groups.chain(databases).chain(moves).for_each(&*self.shared.wake);
+        let fleets = caches.fleets.names(|_, _| true).into_iter().map(Target::Fleet);
+        groups
+            .chain(databases)
+            .chain(moves)
+            .chain(fleets)
+            .for_each(&*self.shared.wake);
     }
 
     /// Reconciles objects until `stop`. Running reconciles end first, at the latest between two actions.
@@ -208,10 +216,16 @@ impl Controller {
             queue: &self.queues.moves,
             metrics: &self.shared.metrics,
         };
+        let fleets = Worker {
+            kind: Kind::Fleet,
+            queue: &self.queues.fleets,
+            metrics: &self.shared.metrics,
+        };
+        let fleet_worker = fleets.run(stop, |key| fleet(Arc::clone(&self.shared), key));
         let group_worker = groups.run(stop, |key| group(Arc::clone(&self.shared), key));
         let database_worker = databases.run(stop, |key| database(Arc::clone(&self.shared), key));
         let move_worker = moves.run(stop, |key| placement_move(Arc::clone(&self.shared), key));
-        tokio::join!(group_worker, database_worker, move_worker);
+        tokio::join!(group_worker, database_worker, move_worker, fleet_worker);
     }
 }
 
@@ -241,7 +255,7 @@ impl Terms {
 }
 
 /// Returns the callback that queues changed objects. A changed group also queues its Databases that are not
-/// Ready, or all of them if it was deleted or its [`Terms`] changed, and its standby groups, which must
+/// Ready, or all of them if it was deleted or its [`Terms`] changed, its Fleet, and its standby groups, which must
 /// follow it. A changed namespace queues its Databases, because its labels decide whether they are admitted.
 fn wake(caches: &Arc<Caches>, queues: &Arc<Queues>) -> Wake {
     let (caches, queues) = (Arc::downgrade(caches), Arc::clone(queues));
@@ -256,6 +270,7 @@ fn wake(caches: &Arc<Caches>, queues: &Arc<Queues>) -> Wake {
         };
         match target {
             Target::Database(key) => add_database(key),
+            Target::Fleet(key) => queues.fleets.add(key, None),
             Target::Move(key) => {
                 // One lane for each namespace, so that a tenant's moves do not hold up those of others.
                 let lane = ObjectKey::new(&key.namespace, "");
@@ -291,6 +306,11 @@ fn wake(caches: &Arc<Caches>, queues: &Arc<Queues>) -> Wake {
                     let namespace = standby.namespace.as_ref().unwrap_or(&key.namespace);
                     queues.groups.add(ObjectKey::new(namespace, &standby.name), None);
                 }
+                if let Some(fleet) = group.as_ref().and_then(|group| group.spec.fleet.as_ref()) {
+                    queues
+                        .fleets
+                        .add(ObjectKey::new(&key.namespace, &fleet.name), None);
+                }
                 queues.groups.add(key, None);
             }
         }
@@ -302,6 +322,13 @@ async fn group(shared: Arc<Shared>, key: ObjectKey) -> Result<Option<Duration>, 
     shared.note_group(&key, group.as_deref());
     match group {
         Some(group) => reconcile_group(&shared, &group).await.map(Some),
+        None => Ok(None),
+    }
+}
+
+async fn fleet(shared: Arc<Shared>, key: ObjectKey) -> Result<Option<Duration>, Error> {
+    match shared.caches.fleets.get(&key) {
+        Some(fleet) => reconcile_fleet(&shared, &fleet).await.map(Some),
         None => Ok(None),
     }
 }

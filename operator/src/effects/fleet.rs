@@ -15,7 +15,7 @@ use kube::api::PostParams;
 use kube::{Api, ResourceExt};
 use orion_api::admin::{Fleet, PlannedMove};
 use orion_api::client::Client;
-use orion_crds::group::{ClientTls, Rebalance};
+use orion_crds::group::ClientTls;
 use orion_crds::{PlacementMove, ReplicationGroup};
 use serde_json::json;
 use std::collections::HashMap;
@@ -168,7 +168,7 @@ impl Reconciler<'_> {
             .spec
             .fleet
             .as_ref()
-            .is_some_and(|it| it.rebalance == Rebalance::Auto);
+            .is_some_and(|fleet| fleet.has_placement_moves());
         let own = self.group.name_any();
         let running = shared.caches.moves.all(|other, object| {
             other.namespace == key.namespace

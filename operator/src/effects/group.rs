@@ -164,7 +164,7 @@ impl<'a> Reconciler<'a> {
             .or(written)
             .unwrap_or_else(|| shared.image.clone());
         let mut found = observe::members(shared, group);
-        machines::observe(shared, &mut found.members).await;
+        machines::observe(shared, group, &mut found.members).await;
         let own = match secrets::of_group(shared, group, &image, all_ready(&found.members)).await {
             Err(error) if error.of_secrets().is_some() => secrets::Own {
                 refused: error.of_secrets(),
@@ -190,6 +190,9 @@ impl<'a> Reconciler<'a> {
             if let Some(pod) = seen.and_then(|seen| seen.pod.as_mut()) {
                 pod.version = Some(version.clone());
             }
+        }
+        for (member, seen) in &mut found.members {
+            seen.disk = reported.disks.get(member).copied();
         }
         let has_secrets = refused.is_none();
         let listed = match &reported.leader {

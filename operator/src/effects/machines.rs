@@ -1,30 +1,47 @@
 //! Detects members whose Kubernetes Node is permanently gone, together with its local disk.
 //!
 //! A Node that is merely not ready does not count, because it may return. A member whose volume can be
-//! attached elsewhere is not lost either, because its pod is rescheduled.
+//! attached elsewhere is not lost either, because its pod is rescheduled. With
+//! `spec.replaceUnreachableAfter`, a Node that stays unreachable counts too, whatever the volume: Kubernetes
+//! never reschedules a StatefulSet's pod from such a Node.
 
-use super::Shared;
+use super::{Shared, unix_now};
 use crate::cache::{MachineSeen, ObjectKey, Scope};
 use crate::names::MemberName;
 use crate::plan::{MemberSeen, PodProblemKind};
 use k8s_openapi::api::core::v1::{Node, NodeSelectorTerm, PersistentVolume};
 use kube::Api;
 use kube::api::ListParams;
+use orion_crds::ReplicationGroup;
 use std::collections::BTreeMap;
 
 /// Label by which volumes are tied to a machine.
 const HOSTNAME: &str = "kubernetes.io/hostname";
 
 /// Marks members whose machines are gone, and notes the locations of the others.
-pub(super) async fn observe(shared: &Shared, members: &mut BTreeMap<MemberName, MemberSeen>) {
+pub(super) async fn observe(
+    shared: &Shared,
+    group: &ReplicationGroup,
+    members: &mut BTreeMap<MemberName, MemberSeen>,
+) {
     // Without access to Nodes and volumes, users report a loss with `orion-db.dev/replace`.
     if shared.caches.scope != Scope::Cluster {
         return;
     }
+    let patience = group
+        .spec
+        .replace_unreachable_after
+        .as_ref()
+        .and_then(|after| after.std());
     for seen in members.values_mut() {
         if let Some(pod) = &mut seen.pod {
             let key = pod.machine.as_deref().map(|name| ObjectKey::new("", name));
-            pod.location = key.and_then(|key| Some(shared.caches.machines.get(&key)?.location.clone()));
+            let machine = key.and_then(|key| shared.caches.machines.get(&key));
+            pod.location = machine.as_ref().map(|machine| machine.location.clone());
+            let silent_for =
+                machine.and_then(|machine| u64::try_from(unix_now() - machine.unreachable_since?).ok());
+            seen.machine_is_overdue =
+                (silent_for.zip(patience)).is_some_and(|(seconds, most)| seconds >= most.as_secs());
             pod.zone = pod.zone.take().or_else(|| pod.location.as_ref()?.zone.clone());
         }
         if let Some((machine, volume)) = in_question(seen) {

@@ -20,6 +20,7 @@ mod events;
 mod external;
 mod failover;
 mod fleet;
+mod fleet_object;
 mod fleet_secrets;
 mod following;
 mod forwarding;
@@ -57,6 +58,7 @@ mod validity;
 pub use database::reconcile_database;
 pub use error::Error;
 pub use events::Events;
+pub use fleet_object::reconcile_fleet;
 pub use group::reconcile_group;
 pub use placement_move::reconcile_move;
 

@@ -11,7 +11,7 @@ use crate::plan::{Membership, RaftMember, Seen, authoritative_answer};
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
-use orion_api::admin::{Group, MOVE_FORMAT, Problem, RaftState, Role as WireRole};
+use orion_api::admin::{DiskSpace, Group, MOVE_FORMAT, Problem, RaftState, Role as WireRole};
 use orion_api::client::Client;
 use orion_api::{DatabaseName, GroupName, Kind, NodeId};
 use orion_crds::ReplicationGroup;
@@ -56,6 +56,8 @@ pub(super) struct NodeReports {
     pub(super) keys: BTreeMap<MemberName, Vec<String>>,
     /// Releases that they run.
     pub(super) versions: BTreeMap<MemberName, String>,
+    /// Their file systems.
+    pub(super) disks: BTreeMap<MemberName, DiskSpace>,
     /// The leader's answer. It has placement settings only if the group writes a format level with moves.
     pub(super) of_leader: Option<Group>,
     pub(super) snapshot: HealthSnapshot,
@@ -69,6 +71,7 @@ impl NodeReports {
             problems: BTreeMap::new(),
             keys: BTreeMap::new(),
             versions: BTreeMap::new(),
+            disks: BTreeMap::new(),
             of_leader: None,
             snapshot: HealthSnapshot::default(),
         }
@@ -154,6 +157,9 @@ impl Nodes {
                 answer.placement.take_if(|_| group.format_level < MOVE_FORMAT);
                 reported.of_leader = Some(answer);
             }
+            reported
+                .disks
+                .extend(group.disk.map(|disk| (member.clone(), disk)));
             reported.problems.insert(member.clone(), group.troubles);
             if let Some(keys) = group.token_keys {
                 reported.keys.insert(member.clone(), keys);

@@ -2,13 +2,17 @@
 
 use super::clients::Transport;
 use super::group::Reconciler;
-use super::{Error, secrets, unix_now};
+use super::home::has_quorum;
+use super::{Error, fleet, secrets, unix_now};
+use crate::cache::ObjectKey;
 use crate::names;
-use crate::render::token_secret;
+use crate::render::{fleet_token_secret, token_secret};
+use kube::ResourceExt;
 use orion_crds::ReplicationGroup;
 use orion_crds::database::Access;
 use orion_crds::group::{AuthMode, GroupToken, TokenRole};
 use serde_json::{Value, json};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// LIMIT: at least ten minutes. Each Secret is rewritten every half lifetime, and a kubelet takes a minute or
@@ -44,7 +48,35 @@ fn claims(group: &ReplicationGroup, declared: &GroupToken) -> Value {
     claims
 }
 
+/// Who owns the Secrets of a group's tokens.
+enum Keeper {
+    /// The group itself.
+    Group,
+    /// All groups of its Fleet, because they declare the same tokens. This one writes them.
+    Fleet(ObjectKey, Vec<Arc<ReplicationGroup>>),
+    /// The same, but another group writes them.
+    Other,
+}
+
 impl Reconciler<'_> {
+    fn token_keeper(&self) -> Keeper {
+        let is_managed = |group: &ReplicationGroup| group.labels().contains_key(names::MANAGED_BY_FLEET);
+        if !is_managed(self.group) {
+            return Keeper::Group;
+        }
+        let Some(fleet) = fleet::key_of(self.group) else {
+            return Keeper::Other;
+        };
+        let mut groups = self.shared.caches.groups_in(&fleet);
+        groups.retain(|group| is_managed(group) && group.metadata.deletion_timestamp.is_none());
+        // Only a group that serves takes part in a rotation of the key.
+        let writer = groups.iter().find(|group| has_quorum(group)).or(groups.first());
+        match writer.is_some_and(|writer| writer.uid() == self.group.uid()) {
+            true => Keeper::Fleet(fleet, groups),
+            false => Keeper::Other,
+        }
+    }
+
     /// The Secrets of the declared tokens. While the CA is unknown, they stay as they are.
     pub(super) fn token_secrets(&self) -> Vec<Value> {
         let (group, context) = (self.group, self.context());
@@ -66,20 +98,28 @@ impl Reconciler<'_> {
                 self.transport.authority(),
             )
         };
-        declared.map(secret).collect()
+        let own = declared.map(secret);
+        match self.token_keeper() {
+            Keeper::Group => own.collect(),
+            Keeper::Fleet(fleet, groups) => {
+                Vec::from_iter(own.map(|own| fleet_token_secret(&fleet, &groups, &own)))
+            }
+            Keeper::Other => Vec::new(),
+        }
     }
 
     /// The Secrets of tokens that the spec no longer declares.
     pub(super) async fn undeclared_token_secrets(&self) -> Result<Vec<Value>, Error> {
         let mut unwanted = Vec::new();
-        for (key, _) in self
-            .group
-            .metadata
-            .uid
-            .iter()
-            .flat_map(|uid| self.shared.caches.secrets.owned_by(uid))
-            .collect::<Vec<_>>()
-        {
+        let keeper = self.token_keeper();
+        let owner = match &keeper {
+            Keeper::Group => self.group.uid(),
+            Keeper::Fleet(fleet, _) => names::owner_id(None, Some(&fleet.name)),
+            Keeper::Other => None,
+        };
+        let mut owned = owner.map_or_else(Vec::new, |owner| self.shared.caches.secrets.owned_by(&owner));
+        owned.retain(|(key, _)| key.namespace == self.context().namespace());
+        for (key, _) in owned {
             let is_declared = self
                 .group
                 .spec
@@ -88,7 +128,11 @@ impl Reconciler<'_> {
                 .any(|token| token.secret_name == key.name);
             let seen = secrets::read(self.shared, &key).await?;
             if !is_declared && seen.is_some_and(|seen| seen.metadata.labels.contains_key(names::TOKEN)) {
-                unwanted.push(self.context().object("v1", "Secret", &key.name, json!({})));
+                let own = self.context().object("v1", "Secret", &key.name, json!({}));
+                unwanted.push(match &keeper {
+                    Keeper::Fleet(fleet, groups) => fleet_token_secret(fleet, groups, &own),
+                    Keeper::Group | Keeper::Other => own,
+                });
             }
         }
         Ok(unwanted)

@@ -25,6 +25,8 @@ pub enum Kind {
     Database,
     /// PlacementMoves.
     Move,
+    /// Fleets.
+    Fleet,
 }
 
 impl Kind {
@@ -33,6 +35,7 @@ impl Kind {
             Kind::Group => "ReplicationGroup",
             Kind::Database => "Database",
             Kind::Move => "PlacementMove",
+            Kind::Fleet => "Fleet",
         }
     }
 }

@@ -50,6 +50,10 @@ fn phases(caches: &Caches) -> Phases {
         let phase = object.status.as_ref().and_then(|status| status.phase);
         count(Kind::Move, phase.map(|phase| format!("{phase:?}")));
     });
+    caches.fleets.for_each(|_, fleet| {
+        let phase = fleet.status.as_ref().and_then(|status| status.phase);
+        count(Kind::Fleet, phase.map(|phase| format!("{phase:?}")));
+    });
     phases
 }
 
@@ -67,9 +71,18 @@ impl Collector for State {
         }
         let help = "Objects that are due for a reconcile";
         let mut depth = encoder.encode_descriptor("queue_depth", help, None, gauge.metric_type())?;
-        for kind in [Kind::Group, Kind::Database, Kind::Move] {
+        for kind in [Kind::Group, Kind::Database, Kind::Move, Kind::Fleet] {
             let count = i64::try_from(queues.depth(kind)).unwrap_or(i64::MAX);
             ConstGauge::new(count).encode(depth.encode_family(&[("kind", kind.name())])?)?;
+        }
+        let help = "The unused share of a Fleet's tightest target; absent while a report is missing";
+        let mut headroom =
+            encoder.encode_descriptor("fleet_headroom_ratio", help, None, gauge.metric_type())?;
+        for (key, fleet) in caches.fleets.all(|_, _| true) {
+            if let Some(percent) = fleet.status.as_ref().and_then(|status| status.headroom_percent) {
+                let labels = [("fleet", key.to_string())];
+                ConstGauge::new(f64::from(percent) / 100.0).encode(headroom.encode_family(&labels)?)?;
+            }
         }
         Ok(())
     }

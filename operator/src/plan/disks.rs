@@ -5,6 +5,7 @@ use super::group::Planner;
 use super::observed::{ClaimSeen, Observed};
 use super::takeover;
 use super::view::{Entry, Fate};
+use orion_api::admin::DiskSpace;
 use orion_crds::Quantity;
 use orion_crds::group::{MemberSet, OnScaleDown};
 
@@ -13,6 +14,20 @@ pub(super) fn must_be_marked(observed: &Observed, entry: &Entry<'_>) -> bool {
     let says_delete = |set: &MemberSet| set.storage.on_scale_down == OnScaleDown::Delete;
     let may_go = |claim: &ClaimSeen| !claim.is_to_go && !takeover::keeps(observed, claim);
     entry.seen.claim.as_ref().is_some_and(may_go) && entry.set.is_some_and(says_delete)
+}
+
+/// The size for a volume that is filling up. It follows from the size of the file system, so it stays the same
+/// until an expansion has taken effect.
+fn expanded(disk: DiskSpace, max_size: &Quantity) -> Option<Quantity> {
+    const GIB: u64 = 1 << 30;
+    let most = max_size.units()?;
+    // A larger file system is one that several volumes share.
+    let needs_more = disk.available_bytes < disk.size_bytes / 5 && disk.size_bytes < most;
+    let gibibytes = (disk.size_bytes + disk.size_bytes / 2).div_ceil(GIB);
+    needs_more.then(|| match gibibytes * GIB < most {
+        true => Quantity(format!("{gibibytes}Gi")),
+        false => max_size.clone(),
+    })
 }
 
 impl Planner<'_> {
@@ -51,11 +66,14 @@ impl Planner<'_> {
             let units = |text: &str| Quantity::from(text).units();
             let wanted = set.storage.size.units();
             let is_smaller = |text: &Option<String>| text.as_deref().and_then(units) < wanted;
-            if is_smaller(&claim.size) {
-                let size = set.storage.size.0.clone();
+            let filling = entry.seen.disk.zip(set.storage.max_size.as_ref());
+            let expanded = filling.and_then(|(disk, max_size)| expanded(disk, max_size));
+            let size = expanded.filter(|size| size.units() > wanted);
+            let size = size.unwrap_or_else(|| set.storage.size.clone());
+            if claim.size.as_deref().and_then(units) < size.units() {
                 self.actions.push(Action::GrowClaim {
                     member: entry.name.clone(),
-                    size,
+                    size: size.0,
                 });
             } else if entry.seen.has_statefulset
                 && !entry.seen.is_terminating

@@ -7,7 +7,7 @@ use super::failover::FailoverSeen;
 use super::keys::KeysSeen;
 use crate::names::MemberName;
 use orion_api::NodeId;
-use orion_api::admin::{Problem, Topology};
+use orion_api::admin::{DiskSpace, Problem, Topology};
 use orion_crds::ReplicationGroup;
 use orion_crds::group::Role;
 use orion_plan::Seen;
@@ -107,6 +107,10 @@ pub struct MemberSeen {
     /// Whether its machine is gone for good: its Node is deleted, or tainted as out of service. Only of a
     /// member that does not run elsewhere by now.
     pub machine_is_gone: bool,
+    /// Whether its Node has been unreachable for longer than `spec.replaceUnreachableAfter`.
+    pub machine_is_overdue: bool,
+    /// What its node says of its file system.
+    pub disk: Option<DiskSpace>,
 }
 
 /// A pod.

@@ -4,9 +4,9 @@
 use super::passthrough::with_checked;
 use super::{Context, Protocol, group_url};
 use crate::names::{HTTP_PORT, MemberName, PEER_PORT, SIGNER_KEY};
-use orion_api::admin::{FLEET_FORMAT, POLICY_FORMAT};
+use orion_api::admin::{FLEET_FORMAT, POLICY_FORMAT, SCALING_FORMAT};
 use orion_crds::group::{
-    AuthMode, Automation, ClientTls, GroupLimits, Log, ObjectStore, Rebalance, TlsPolicy,
+    AuthMode, Automation, ClientTls, DrainTo, GroupLimits, Log, ObjectStore, Rebalance, TlsPolicy,
 };
 use orion_crds::schema::yaml;
 use orion_crds::{Duration, Quantity, ReplicationGroupSpec};
@@ -79,8 +79,19 @@ fn whole(context: &Context<'_>, node: NodeConfig<'_>, peers: &[MemberName]) -> V
         config["fleet"]["rebalance"] = json!(match fleet.rebalance {
             Rebalance::Off => "off",
             Rebalance::Plan => "plan",
-            Rebalance::Auto => "operator",
+            Rebalance::Auto if fleet.has_placement_moves() => "operator",
+            Rebalance::Auto => "auto",
         });
+        // They reload these too, and those of an older release reject them.
+        let status = context.group.status.as_ref();
+        if status.and_then(|status| status.format_version) >= Some(SCALING_FORMAT) {
+            if let Some(bytes) = fleet.capacity.as_ref().and_then(Quantity::units) {
+                config["fleet"]["capacity_bytes"] = json!(bytes.max(1));
+            }
+            if fleet.drain_to == Some(DrainTo::Fleet) {
+                config["fleet"]["drain_to"] = json!("fleet");
+            }
+        }
     }
     // This default is not in the restart hash, because a change of the resources restarts the pod anyway.
     if config.get("page_cache_bytes").is_none()

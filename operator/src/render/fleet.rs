@@ -59,6 +59,15 @@ pub fn fleet_secret(
     )
 }
 
+/// Makes the Secret of a group's token belong to the whole fleet, so that it outlasts the group.
+pub fn fleet_token_secret(fleet: &ObjectKey, groups: &[Arc<ReplicationGroup>], secret: &Value) -> Value {
+    let body = json!({
+        "metadata": { "labels": { (names::TOKEN): "true" } }, "type": secret["type"], "data": secret["data"]
+    });
+    let name = secret["metadata"]["name"].as_str().unwrap_or_default();
+    object(fleet, groups, ("Secret", name), body)
+}
+
 fn object(
     fleet: &ObjectKey,
     groups: &[Arc<ReplicationGroup>],

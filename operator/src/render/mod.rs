@@ -27,7 +27,7 @@ pub use database::{
     DatabaseObjects, Home, TokenSecret, database_keys_secret, database_object, database_objects, group_url,
     read_service, read_service_name, service_name,
 };
-pub use fleet::{fleet_secret, fleet_service};
+pub use fleet::{fleet_secret, fleet_service, fleet_token_secret};
 pub use group::{
     GroupObjects, authority_secret, claim_growth, group_objects, keys_secret, peers_secret, signer_secret,
     token_secret,

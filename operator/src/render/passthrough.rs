@@ -7,7 +7,7 @@ use serde_json::Value;
 
 /// The keys that the operator must know or choose, even while it does not write them. Each has the field of
 /// the spec to use instead, if there is one.
-const OWNED: [(&str, Option<&str>); 31] = [
+const OWNED: [(&str, Option<&str>); 33] = [
     ("more_groups", None),
     ("public_url", Some("publicUrl")),
     ("http.tls", Some("tls")),
@@ -34,6 +34,8 @@ const OWNED: [(&str, Option<&str>); 31] = [
     ("fleet.url", Some("fleet")),
     ("fleet.ca", Some("fleet")),
     ("fleet.rebalance", Some("fleet")),
+    ("fleet.capacity_bytes", Some("fleet.capacity")),
+    ("fleet.drain_to", Some("fleet.drainTo")),
     ("postgres.listen", Some("protocols")),
     ("postgres.dialect", Some("protocols")),
     ("mysql.listen", Some("protocols")),

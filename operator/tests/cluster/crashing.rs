@@ -13,9 +13,10 @@ use std::collections::BTreeMap;
 
 const RESTARTS_MAX: usize = 250;
 
-const KINDS: [&str; 11] = [
+const KINDS: [&str; 12] = [
     "ConfigMap",
     "Database",
+    "Fleet",
     "NetworkPolicy",
     "PersistentVolumeClaim",
     "Pod",

@@ -132,3 +132,25 @@ async fn a_node_that_is_out_of_service_takes_its_member_with_it() {
         .expect("it is taken");
     another_member_takes_its_place(&stage, &before).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
+async fn a_node_that_stays_unreachable_loses_its_member_after_the_set_time() {
+    let (stage, operator, nodes) = three_machines().await;
+    let before = pods_of(&stage.groups().get("main").await.expect("it is there"));
+    stage
+        .change_group(json!({"spec": {"replaceUnreachableAfter": "1h"}}))
+        .await;
+    let since = orion_plan::text_of(orion_plan::unix_ms(&orion_plan::now()) - 600_000);
+    let taint = json!({"key": "node.kubernetes.io/unreachable", "effect": "NoExecute", "timeAdded": since});
+    let patch = Patch::Merge(json!({"spec": {"taints": [taint]}}));
+    nodes
+        .patch("n3", &PatchParams::default(), &patch)
+        .await
+        .expect("it is taken");
+    a_machine_ends(&stage, &operator, "n3").await;
+    stage
+        .change_group(json!({"spec": {"replaceUnreachableAfter": "5m"}}))
+        .await;
+    another_member_takes_its_place(&stage, &before).await;
+}

@@ -12,6 +12,7 @@ mod events;
 mod failover;
 mod failures;
 mod fleet;
+mod fleet_object;
 mod keys;
 mod kubelet;
 mod lease;

@@ -39,6 +39,63 @@ fn a_group_begins_once_and_becomes_ready() {
     assert!(world.plan().actions.is_empty(), "nothing is to be done any more");
 }
 
+#[test]
+fn a_member_of_an_unreachable_machine_is_replaced_only_while_there_is_a_leader() {
+    let world = settled(3);
+    let adds_member = |mut observed: Observed| {
+        let members = observed.members.values_mut();
+        for seen in members.filter(|seen| seen.pod.as_ref().is_some_and(|pod| !pod.is_ready)) {
+            seen.machine_is_overdue = true;
+        }
+        let actions = world.plan_of(&observed).actions;
+        actions
+            .iter()
+            .any(|action| matches!(action, Action::CreateMember { .. }))
+    };
+    assert!(adds_member(with_followers(&world, 1, false, false)));
+    assert!(
+        !adds_member(with_followers(&world, 1, false, true)),
+        "only its kubelet is silent"
+    );
+    let mut leaderless = with_followers(&world, 2, false, false);
+    leaderless.membership = Seen::Unknown;
+    assert!(!adds_member(leaderless));
+}
+
+#[test]
+fn a_disk_that_fills_up_grows_by_half_up_to_its_limit() {
+    let mut world = settled(1);
+    world.change(
+        serde_json::json!([{"name": "a", "replicas": 1, "storage": {"size": "1Gi", "maxSize": "20Gi"}}]),
+    );
+    // The claim's size, that of the file system and the used part of it, in GiB.
+    for (claimed, size, used, expected) in [
+        (10, 10, 7, None),
+        (10, 10, 9, Some("15Gi")),
+        (15, 10, 9, None),
+        (15, 15, 14, Some("20Gi")),
+        (20, 20, 19, None),
+        (10, 500, 490, None),
+    ] {
+        let mut observed = world.observed();
+        let seen = observed.members.values_mut().next().expect("a member");
+        seen.claim.as_mut().expect("a claim").size = Some(format!("{claimed}Gi"));
+        seen.disk = Some(orion_api::admin::DiskSpace {
+            size_bytes: size << 30,
+            available_bytes: (size - used) << 30,
+        });
+        let grown = world
+            .plan_of(&observed)
+            .actions
+            .into_iter()
+            .find_map(|action| match action {
+                Action::GrowClaim { size, .. } => Some(size),
+                _ => None,
+            });
+        assert_eq!(grown.as_deref(), expected, "{claimed} {size} {used}");
+    }
+}
+
 /// What kubelets and the leader say of so many followers.
 fn with_followers(world: &World, many: usize, is_ready: bool, is_reachable: bool) -> Observed {
     let mut observed = world.observed();

@@ -406,6 +406,11 @@ impl Manifests {
         };
         let is_kept = |kind: &&Kind| [GROUPS, DATABASES, MOVES, CONFIG_MAPS].contains(&kind.plural.as_str());
         admission.kind(name).filter(is_kept).ok_or_else(|| {
+            if admission.kind(name).is_some_and(|kind| kind.name == "Fleet") {
+                let message = "a Fleet starts servers, so it needs the Kubernetes operator; without it, give each \
+                               server the same `fleet.name` in its configuration";
+                return Error::new(Code::InvalidRequest, message);
+            }
             let message = format!(
                 "unknown kind {name:?}; the kinds are {GROUPS}, {DATABASES}, {MOVES} and {CONFIG_MAPS}"
             );
