@@ -42,6 +42,7 @@ const SCENARIOS: &[Scenario] = scenarios![
     failover::an_application_outlasts_the_loss_of_its_group,
     two_clouds::an_application_outlasts_the_loss_of_its_cloud_and_fails_back,
     fleet::an_application_keeps_its_secret_and_its_pod_in_a_fleet,
+    managed_fleet::a_fleet_grows_heals_upgrades_and_shrinks_by_itself,
     platform::a_tenant_signs_up_through_the_platform_api,
     platform::mysql_and_grpc_clients_use_the_secret,
     platform::a_webhook_reaches_a_receiver_with_a_private_ca,
@@ -154,7 +155,7 @@ fn chosen() -> Result<Vec<Scenario>> {
 /// The state that is most useful for diagnosing a failure.
 fn state(stage: &Stage) -> String {
     let reconciles = [
-        "get rg,db,pm,pods,pvc -A -o wide",
+        "get fleet,rg,db,pm,pods,pvc -A -o wide",
         "-n data get rg main -o jsonpath={.status.conditions}",
         "-n orion-system logs -l app.kubernetes.io/name=orion-operator --tail=20 --prefix",
         "-n data logs -l orion-db.dev/group=main --tail=5 --prefix",

@@ -8,6 +8,7 @@ pub mod failures;
 pub mod fleet;
 pub mod group;
 pub mod install;
+pub mod managed_fleet;
 pub mod members;
 pub mod moves;
 pub mod platform;
