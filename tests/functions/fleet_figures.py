@@ -2,9 +2,11 @@
 
 ORION_BIN=$PWD/target/release/orion python3 tests/functions/fleet_figures.py group 100000
 ORION_BIN=$PWD/target/release/orion python3 tests/functions/fleet_figures.py fleet 100000
+ORION_BIN=$PWD/target/release/orion python3 tests/functions/fleet_figures.py idle 8
 
 `group` runs three members and a standby on an S3 mock. `fleet` runs ten single-node groups of that size, and needs
-about 14 GB of memory. The client is minimal, because it shares the cores with the servers.
+about 14 GB of memory. `idle` counts the requests of so many idle groups with standbys, for docs/start/production.md.
+The client is minimal, because it shares the cores with the servers.
 """
 
 import asyncio
@@ -162,7 +164,7 @@ async def phase(what, nodes, count):
     yield
     took, requests = time.monotonic() - began, await totals() - before
     each = requests.total() / count
-    report(what, f"{took:.1f} s, {requests.total()} requests, {each:.4f} for each: {dict(requests.most_common(8))}")
+    report(what, f"{took:.1f} s, {requests.total()} requests, {each:.4f} for each: {dict(requests.most_common(12))}")
 
 
 async def pair(source, standby):
@@ -277,9 +279,31 @@ async def fleet(stack, count):
     report("bytes in packs", sum([await node.metric("orion_pack_bytes") for node in nodes]))
 
 
+async def idle(stack, count):
+    store = await Bucket().start(stack.enter_context(tempfile.TemporaryDirectory()))
+    groups = []
+    for number in range(count):
+        peers = [f"127.0.0.1:{port}" for port in servers.free_ports(3)]
+        settings = {"object_store": store, "fleet": {"name": "idle", "rebalance": "auto"}}
+        groups.append([Node(stack, f"g{number}", cluster={"listen": peer, "peers": peers}, **settings) for peer in peers])
+        await groups[-1][0].begin()
+    for (source, *_), (standby, *_) in zip(groups, groups[1:] + groups[:1], strict=True):
+        await standby.run("db", "groups", "set-failover", standby.group, "--standby-for", source.group)
+        await source.run("db", "groups", "set-failover", source.group, "--standby-targets", standby.group, "--automatic")
+    nodes = [node for members in groups for node in members]
+    await asyncio.sleep(70)
+    async with phase("two idle minutes, for each group", nodes, count):
+        # The operator asks each node for its health every 2 s, and one of them for the reports every 5 s.
+        for second in range(120):
+            asked = [node.state() for node in nodes[second % 2 :: 2]]
+            if second % 5 == 0:
+                asked.append(nodes[0].once(Connection.send, "GET /_orion/v1/fleet"))
+            await asyncio.gather(asyncio.sleep(1), *asked)
+
+
 async def main(run, count):
     with contextlib.ExitStack() as stack:
-        await {"group": group, "fleet": fleet}[run](stack, int(count))
+        await {"group": group, "fleet": fleet, "idle": idle}[run](stack, int(count))
 
 
 if __name__ == "__main__":
