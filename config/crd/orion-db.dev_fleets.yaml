@@ -1092,8 +1092,8 @@ spec:
                               properties:
                                 maxSize:
                                   description: |-
-                                    Lets the operator expand a volume that is 80 % full by half, up to this size. The StorageClass must allow
-                                    that.
+                                    Lets the operator expand a volume that is 80 % full by half, up to this size. The StorageClass must
+                                    allow that.
                                   maxLength: 32
                                   pattern: "^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$"
                                   x-kubernetes-int-or-string: true
@@ -1351,8 +1351,8 @@ spec:
                           rule: "self.matches('^https?://([-_.a-zA-Z0-9]+|\\\\[[0-9a-fA-F:]+\\\\])(:[0-9]{1,5})?(/[^ ?#]*)?$')"
                       replaceUnreachableAfter:
                         description: |-
-                          A member is replaced when its Node has been unreachable for this long, and the group has a quorum without
-                          it. By default it is never replaced, and in a Fleet after 30m.
+                          A member is replaced when its Node has been unreachable for this long, and the group has a quorum
+                          without it. By default it is never replaced, and in a Fleet after 30m.
                         maxLength: 32
                         type: string
                         x-kubernetes-validations:
@@ -2036,6 +2036,12 @@ spec:
               groups:
                 description: "The number of the Fleet's ready groups and of all its groups, such as `3/4`."
                 maxLength: 16
+                type: string
+              haltedBy:
+                description: |-
+                  The group that was taken over after it had got the present template. The rollout stays halted until the
+                  template changes.
+                maxLength: 30
                 type: string
               headroomPercent:
                 description: |-

@@ -51,6 +51,11 @@ pub struct FleetStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "date-time"))]
     pub rolled_out_at: Option<String>,
+    /// The group that was taken over after it had got the present template. The rollout stays halted until the
+    /// template changes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 30))]
+    pub halted_by: Option<String>,
     /// With `mode: Plan`: what the Fleet would do next.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]

@@ -98,8 +98,8 @@ pub struct Location {
 pub struct Storage {
     /// The size of the volume. It can be increased later.
     pub size: Quantity,
-    /// Lets the operator expand a volume that is 80 % full by half, up to this size. The StorageClass must allow
-    /// that.
+    /// Lets the operator expand a volume that is 80 % full by half, up to this size. The StorageClass must
+    /// allow that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_size: Option<Quantity>,
     /// The StorageClass. Defaults to the cluster's default class.

@@ -191,8 +191,8 @@ pub struct ReplicationGroupSpec {
     /// Standby groups, and what happens when the whole group is lost.
     #[serde(default)]
     pub failover: Failover,
-    /// A member is replaced when its Node has been unreachable for this long, and the group has a quorum without
-    /// it. By default it is never replaced, and in a Fleet after 30m.
+    /// A member is replaced when its Node has been unreachable for this long, and the group has a quorum
+    /// without it. By default it is never replaced, and in a Fleet after 30m.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replace_unreachable_after: Option<crate::Duration>,
     /// Where a write must be before it is acknowledged, for databases without a durability of their own.

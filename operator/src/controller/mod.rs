@@ -255,8 +255,9 @@ impl Terms {
 }
 
 /// Returns the callback that queues changed objects. A changed group also queues its Databases that are not
-/// Ready, or all of them if it was deleted or its [`Terms`] changed, its Fleet, and its standby groups, which must
-/// follow it. A changed namespace queues its Databases, because its labels decide whether they are admitted.
+/// Ready, or all of them if it was deleted or its [`Terms`] changed, its Fleet, and its standby groups, which
+/// must follow it. A changed namespace queues its Databases, because its labels decide whether they are
+/// admitted.
 fn wake(caches: &Arc<Caches>, queues: &Arc<Queues>) -> Wake {
     let (caches, queues) = (Arc::downgrade(caches), Arc::clone(queues));
     let terms = Terms::default();

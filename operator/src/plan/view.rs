@@ -108,8 +108,8 @@ pub(super) fn entries(observed: &Observed) -> Vec<Entry<'_>> {
         .iter()
         .map(|(name, seen)| {
             let node = membership.and_then(|membership| membership.node_of(name));
-            // INVARIANT: a silent machine costs a member its place only if a leader misses the member too. Tested
-            // by `a_member_of_an_unreachable_machine_is_replaced_only_while_there_is_a_leader`.
+            // INVARIANT: a silent machine costs a member its place only if a leader misses the member too.
+            // Tested by `a_member_of_an_unreachable_machine_is_replaced_only_while_there_is_a_leader`.
             let is_missed = node.is_some_and(|(_, node)| node.is_reachable == Some(false));
             let is_lost = given_up.contains(&name.pod(group))
                 || seen.machine_is_gone

@@ -56,7 +56,7 @@ pub struct Group {
 
 impl Group {
     pub fn is_open(&self) -> bool {
-        self.health == Health::Serves && self.object.has_begun() && !self.object.spec.drain
+        self.health == Health::Serves && self.object.has_begun() && self.object.spec.schedulable
     }
 
     pub fn limit(&self) -> u64 {

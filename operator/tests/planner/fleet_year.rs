@@ -112,6 +112,12 @@ fn a_year_of_growth_losses_and_upgrades() {
                 next_loss_ms = world.now_ms + rng.random_range(10 * DAY..40 * DAY);
             }
         }
+        // A loss during a rollout halts it, until a person changes the template.
+        if world.status().halted_by.is_some() {
+            world.change(
+                json!({"template": {"spec": {"publicUrl": format!("https://v{losses}.example.com")}}}),
+            );
+        }
         let has_decided = world.reconcile();
 
         let day = elapsed_ms / DAY;

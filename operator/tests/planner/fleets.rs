@@ -176,7 +176,15 @@ fn a_drained_group_stays_until_nothing_needs_it() {
     world.run(DAY);
     assert_eq!(world.got("RetireGroup"), [""; 0]);
     world.run(DAY);
-    assert_eq!(world.got("DrainGroup"), [spare.clone()]);
+    assert_eq!(world.got("DrainGroup"), [spare.as_str()]);
+    assert!(
+        !world.groups[&spare].object.spec.drain,
+        "a drain would refuse an undrop"
+    );
+    // An undropped database leaves too.
+    world.group(&spare).databases = 1;
+    world.run(HOUR);
+    assert_eq!(world.groups[&spare].databases, 0);
     assert_eq!(
         message(&world),
         format!("{spare} is deleted when its 1 dropped databases are purged")
@@ -193,7 +201,7 @@ fn a_drained_group_stays_until_nothing_needs_it() {
     assert_eq!(world.got("DeleteGroup"), [spare]);
     assert_eq!(
         world.groups.values().map(|group| group.databases).sum::<u64>(),
-        39
+        40
     );
 }
 
@@ -206,7 +214,10 @@ fn a_fleet_removes_no_group_that_is_pinned_or_foreign_and_none_without_being_ask
     world.run(3 * DAY);
     assert_eq!(
         message(&world),
-        "40 databases of a target of 200",
+        format!(
+            "40 databases of a target of 200; {} is to spare, but it has 1 pinned databases",
+            world.got("AddGroup")[0]
+        ),
         "the foreign group counts"
     );
     world.groups.values_mut().for_each(|group| group.pinned = 0);
@@ -368,6 +379,23 @@ fn a_halted_roll_stops_the_rollout_and_can_be_taken_back() {
         (images(&world), world.status().phase),
         (vec!["orion:7"; 3], Some(Phase::Ready))
     );
+}
+
+#[test]
+fn a_group_that_is_lost_with_a_new_template_halts_the_rollout() {
+    let mut world = World::new(json!({}));
+    world.fill(10);
+    world.set_image("orion:8");
+    world.run(START);
+    let first = world.got("UpdateGroup").remove(0);
+    world.take_over(&first);
+    world.run(DAY);
+    assert_eq!(world.got("DeleteGroup"), [first], "the halt outlasts its object");
+    assert_eq!(images(&world), ["orion:7"; 3]);
+    assert_eq!(reason_of(&world, "Stalled"), reason::ROLL_HALTED);
+    world.set_image("orion:9");
+    world.run(DAY);
+    assert_eq!(images(&world), ["orion:9"; 3]);
 }
 
 #[test]

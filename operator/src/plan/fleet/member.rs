@@ -72,6 +72,17 @@ impl<'a> Member<'a> {
         self.holds(condition::TAKEN_OVER)
     }
 
+    /// Whether it was taken over after it had got its present template.
+    pub(super) fn was_lost_since_update(&self) -> bool {
+        let takeover = self
+            .object
+            .status
+            .as_ref()
+            .and_then(|status| status.takeover.as_ref());
+        let updated_ms = self.annotation(names::UPDATED_AT).map_or(0, unix_ms);
+        takeover.map_or(self.is_lost(), |takeover| unix_ms(&takeover.time) >= updated_ms)
+    }
+
     pub(super) fn is_deleting(&self) -> bool {
         self.object.metadata.deletion_timestamp.is_some()
     }
@@ -87,7 +98,15 @@ impl<'a> Member<'a> {
 
     /// Whether its databases are about to move to the other groups, by the Fleet's choice or by a person's.
     pub(super) fn is_emptying(&self) -> bool {
-        self.is_retiring() || self.object.spec.drain || self.condition(condition::DRAINED).is_some()
+        // The condition outlasts a drain of the spec by a moment.
+        let is_handled = self
+            .object
+            .status
+            .as_ref()
+            .is_some_and(|status| status.handled_drain == Some(true));
+        self.is_retiring()
+            || self.object.spec.drain
+            || (self.condition(condition::DRAINED).is_some() && !is_handled)
     }
 
     /// Whether it is meant to take databases.
@@ -112,8 +131,12 @@ impl<'a> Member<'a> {
             phase,
             Some(Phase::Degraded | Phase::Failed | Phase::Pending | Phase::Hibernated)
         );
+        let is_stuck = self.condition(condition::READY).is_some_and(|ready| {
+            [reason::IMAGE_UNAVAILABLE, reason::UNSCHEDULABLE, reason::CRASHING]
+                .contains(&ready.reason.as_str())
+        });
         !self.holds(condition::READY)
-            && ((is_down && self.has_lasted(condition::READY)) || self.holds(STALLED))
+            && (((is_down || is_stuck) && self.has_lasted(condition::READY)) || self.holds(STALLED))
     }
 
     /// Whether a condition has stayed as it is for longer than a restart or an election takes.

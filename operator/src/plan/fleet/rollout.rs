@@ -38,10 +38,29 @@ impl Planner<'_> {
         if has_outdated || self.status.revision.as_ref() != Some(&current.hash) {
             self.status.rolled_out_at = None;
         }
-        self.status.revision = Some(current.hash.clone());
-        let finding = match has_outdated {
-            true => self.update_next(templates),
-            false => self.finalize(templates),
+        if self.status.revision.replace(current.hash.clone()).as_ref() != Some(&current.hash) {
+            self.status.halted_by = None;
+        }
+        // INVARIANT: a template that has cost a group reaches no other, least of all the one that now has that
+        // group's databases. Tested by `a_group_that_is_lost_with_a_new_template_halts_the_rollout`.
+        let mut tried = self
+            .members
+            .iter()
+            .filter(|member| member.is_own && current.is_in(member));
+        if let Some(lost) = tried.find(|member| current.hash != stable.hash && member.was_lost_since_update())
+        {
+            self.status.halted_by.get_or_insert_with(|| lost.name.to_owned());
+        }
+        let finding = match (&self.status.halted_by, has_outdated) {
+            (Some(lost), _) => unfinished(
+                reason::ROLL_HALTED,
+                format!(
+                    "{lost} was taken over after it got the template {}; restore the earlier template, or change it",
+                    current.hash
+                ),
+            ),
+            (None, true) => self.update_next(templates),
+            (None, false) => self.finalize(templates),
         };
         let proven = if finding.status == Status::True {
             current
@@ -81,6 +100,17 @@ impl Planner<'_> {
         // The fewest tenants meet a bad template first. An empty group would not show that it is bad.
         let next =
             outdated.min_by_key(|member| (stable.is_in(member), member.databases() == 0, member.databases()));
+        let lacks_standby =
+            |member: &&Member<'_>| self.spec.standbys > 0 && member.seen.fresh_standbys.is_empty();
+        if let Some(member) = next
+            .filter(lacks_standby)
+            .filter(|member| !is_rollback && member.databases() > 0)
+        {
+            return unfinished(
+                reason::ROLLING,
+                format!("{progress}; waiting for a standby of {}", member.name),
+            );
+        }
         if let Some(member) = next {
             self.update(member, current, format!("{progress}, and all groups are Ready"));
         }

@@ -48,11 +48,12 @@ impl<'a> Planner<'a> {
                     let is_young = self.now_ms.saturating_sub(member.created_ms()) < START_WITHIN_MS;
                     member.report.is_none() && is_young && !member.is_failing()
                 };
-                return match self.own().find(|member| is_starting(member)) {
+                let mut alive = self.members.iter().filter(|member| member.is_alive());
+                return match alive.find(|member| is_starting(member)) {
                     Some(new) => scale(
                         Status::Unknown,
                         reason::GROWING,
-                        format!("{} is starting", new.name),
+                        format!("{} is starting; {why}", new.name),
                     ),
                     None => scale(
                         Status::Unknown,
@@ -153,6 +154,7 @@ impl<'a> Planner<'a> {
         self.change("KeepGroup", member, why, |group| {
             group.annotations_mut().remove(names::RETIRED_AT);
             group.spec.drain = false;
+            group.spec.schedulable = true;
             group.spec.deletion_policy = template.deletion_policy;
             group.spec.delete_protection = template.delete_protection;
         });
@@ -176,7 +178,7 @@ impl<'a> Planner<'a> {
         let mut said = None;
         let mut is_draining = false;
         for member in self.own().filter(|member| member.is_retiring()) {
-            let has_databases = member.databases() > 0 || !member.object.spec.drain;
+            let has_databases = member.databases() > 0 || member.object.spec.schedulable;
             is_draining |= has_databases;
             let objection = match &self.spec.scale_down {
                 None => Some("the Fleet has no scaleDown".to_owned()),
@@ -192,7 +194,7 @@ impl<'a> Planner<'a> {
         let spare = scale_down.and_then(|scale_down| Some((&scale_down.after, self.spare(capacity)?)));
         let Some((after, (member, figures))) = spare else {
             self.status.surplus_since = None;
-            return said;
+            return said.or_else(|| self.kept(capacity).filter(|_| scale_down.is_some()));
         };
         let since = self
             .status
@@ -219,9 +221,23 @@ impl<'a> Planner<'a> {
 
     /// The emptiest group that may be removed, if the others have enough room, and their figures without it.
     fn spare(&self, capacity: &Capacity<'_>) -> Option<(&'a Member<'a>, String)> {
+        self.spare_among(capacity, |member| obstacle(member).is_none())
+    }
+
+    /// Why a group stays that the Fleet could do without.
+    fn kept(&self, capacity: &Capacity<'_>) -> Option<String> {
+        let (member, _) = self.spare_among(capacity, |_| true)?;
+        Some(format!("{} is to spare, but {}", member.name, obstacle(member)?))
+    }
+
+    fn spare_among(
+        &self,
+        capacity: &Capacity<'_>,
+        may_go: fn(&Member<'_>) -> bool,
+    ) -> Option<(&'a Member<'a>, String)> {
         let open = self.own().filter(|member| member.is_open());
         let is_above_minimum = open.clone().count() > self.spec.groups.min as usize;
-        let removable = open.filter(|member| is_above_minimum && obstacle(member).is_none());
+        let removable = open.filter(|member| is_above_minimum && may_go(member));
         let emptiest = removable.min_by_key(|member| member.databases())?;
         let after = capacity.without(emptiest.name);
         let usage = after.usage();
@@ -250,18 +266,30 @@ impl<'a> Planner<'a> {
         let Some(report) = member.report else {
             return "has no recent report".into();
         };
-        if !member.object.spec.drain {
-            let why = format!("its {} databases move to the other groups", report.databases);
-            self.change("DrainGroup", member, why, |group| group.spec.drain = true);
-        }
-        if !member.object.spec.drain || !report.is_emptied() || !member.holds(group::condition::DRAINED) {
-            return format!("is being drained, and has {} databases left", report.databases);
-        }
-        if report.dropped > 0 {
+        // An undrop goes to the group that has dropped the database, and a drain would refuse it.
+        if report.is_emptied() && report.dropped > 0 {
+            let why = format!(
+                "it is empty, but its {} dropped databases can be undropped",
+                report.dropped
+            );
+            self.change("EndDrain", member, why, |group| {
+                group.spec.drain = false;
+                group.spec.schedulable = false;
+            });
             return format!(
                 "is deleted when its {} dropped databases are purged",
                 report.dropped
             );
+        }
+        let why = format!("its {} databases move to the other groups", report.databases);
+        self.change("DrainGroup", member, why, |group| {
+            group.spec.drain = true;
+            group.spec.schedulable = false;
+        });
+        let drained = group::condition::DRAINED;
+        let is_drained = member.holds(drained) && report.reported_at_ms >= member.changed_ms(drained);
+        if !member.object.spec.drain || !is_drained || !report.is_emptied() {
+            return format!("is being drained, and has {} databases left", report.databases);
         }
         let wait = interruption.map(str::to_owned).or_else(|| obstacle(member));
         if let Some(why) = wait.or_else(|| self.unsettled()) {

@@ -46,6 +46,7 @@ impl Planner<'_> {
             _ if ready.reason == reason::PLAN_ONLY => (Phase::Planning, ready.message),
             _ if scale.finding.reason == reason::GROWING => (Phase::Scaling, scale.finding.message),
             _ if rollout.is_under_way() => (Phase::Updating, rollout.finding.message),
+            _ if ready.status != Status::True => (Phase::Scaling, ready.message),
             (None, Some(shrinking)) if is_retiring => (Phase::Scaling, shrinking),
             (None, Some(shrinking)) => (Phase::Ready, format!("{}; {shrinking}", scale.finding.message)),
             (None, None) => (Phase::Ready, scale.finding.message),

@@ -90,16 +90,17 @@ impl Templates {
                 ..Revision::of(oldest.object.spec.clone())
             })
         };
-        let known = recorded.or_else(adopted);
+        let has_begun = (planner.members.iter()).any(|member| member.is_own && member.object.has_begun());
+        // A template that no group has started with is not worth keeping.
+        let known = recorded.or_else(adopted).filter(|_| has_begun);
         let mut spec = planner.spec.template.spec.clone();
         // Otherwise the groups that are added after an upgrade of the operator would run another release.
         let image = known.as_ref().and_then(|known| known.spec.image.clone());
         (spec.image).get_or_insert_with(|| image.unwrap_or_else(|| planner.observed.default_image.clone()));
         spec.replace_unreachable_after.get_or_insert_with(|| "30m".into());
         let current = Revision::of(spec);
-        let has_begun = (planner.members.iter()).any(|member| member.is_own && member.object.has_begun());
         Templates {
-            stable: known.filter(|_| has_begun).unwrap_or_else(|| current.clone()),
+            stable: known.unwrap_or_else(|| current.clone()),
             current,
         }
     }
