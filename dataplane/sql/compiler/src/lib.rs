@@ -4,38 +4,37 @@
 //! was written. Tested against real servers by `tests/postgres` and `tests/mysql`.
 //!
 //! - `reader` wraps the `sqlparser` crate, and `statement` chooses what handles a statement.
-//! - `analyze` handles queries and writes of rows, `define` changes of the schema, and `copy` the options of
-//!   COPY.
-//! - `schema` reads the definitions that SQLite stores, and `catalog` shows them as `pg_catalog`.
-//! - [`mysql`] is the entry for MySQL's dialect, which shares all of these.
+//! - `analyze` turns queries and writes of rows into a `tree`, and `define` handles changes of the schema.
+//! - `schema` reads the definitions that SQLite stores.
+//! - `postgres` and [`mysql`] have the rules and the catalog of each `dialect`.
 //!
 //! A caller limits the memory and the time of a translation with `orion-heap`.
 //!
 //! The crate does no I/O. The values and functions that a [`Plan`] uses are those of `orion-sql-types`.
 
 mod analyze;
-mod catalog;
-mod copy;
 mod define;
 mod depth;
+mod dialect;
 mod grammar;
 mod long_insert;
 pub mod mysql;
 mod plan;
+mod postgres;
 mod reader;
 mod schema;
 mod sql;
 mod statement;
 #[cfg(test)]
 mod tests;
+mod tree;
 
-pub use copy::{Copy, CopyFormat};
 pub use plan::{Argument, Assigned, Column, Counting, Effect, Number, Plan, SessionCall, Step};
+pub use postgres::copy::{Copy, CopyFormat};
 pub use schema::{Object, Schema};
 pub use statement::translate;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Dialect {
-    Postgres,
-    Mysql,
-}
+use mysql::dialect::Mysql;
+use postgres::Postgres;
+
+type Dialect = &'static dyn dialect::Dialect;

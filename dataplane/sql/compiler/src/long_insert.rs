@@ -3,9 +3,8 @@
 //! Dumps and bulk loads send megabytes in one such statement. Its whole tree would take a hundred times as much.
 
 use crate::Dialect;
-use crate::mysql::lexer::{Kind, Lexer};
+
 use crate::mysql::syntax::is_among;
-use std::ops::Range;
 
 /// A shorter statement is parsed as a whole.
 const LONG_BYTES: usize = 16 << 10;
@@ -19,27 +18,13 @@ pub(crate) struct LongInsert<'a> {
     pub rows: Vec<&'a str>,
 }
 
-/// The lexemes of a text. `None` stands for one that has a meaning only in the whole statement.
-fn lexemes(dialect: Dialect, text: &str) -> Box<dyn Iterator<Item = Option<Range<usize>>> + '_> {
-    if dialect == Dialect::Mysql {
-        let is_plain = |kind| !matches!(kind, Kind::Mark | Kind::Variable);
-        return Box::new(Lexer::new(text.as_bytes()).map(move |(kind, at)| is_plain(kind).then_some(at)));
-    }
-    let all = orion_lexer::postgres::tokens(text);
-    let is_plain = |at: &Range<usize>| !text[at.clone()].starts_with('$');
-    Box::new(
-        all.filter(|(_, is_blank)| !is_blank)
-            .map(move |(at, _)| Some(at).filter(is_plain)),
-    )
-}
-
 impl LongInsert<'_> {
     /// `None` for any other statement, and for rows with parameters or subqueries.
     pub fn of(dialect: Dialect, text: &str) -> Option<LongInsert<'_>> {
         if text.len() < LONG_BYTES {
             return None;
         }
-        let mut lexemes = lexemes(dialect, text);
+        let mut lexemes = dialect.lexemes(text);
         let mut end = 0;
         // The end of the text is an empty lexeme.
         let mut next = || {

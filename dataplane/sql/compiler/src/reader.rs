@@ -3,14 +3,14 @@
 //! Queries and writes of rows come as its syntax tree. Other statements are read word by word with its
 //! parser, so that an option which we do not know is refused and cannot be overlooked.
 
-use crate::{Dialect, depth, grammar, mysql};
+use crate::{Dialect, depth};
 use orion_sql_types::text::NAME_BYTES_MAX;
 use orion_sql_types::{Error, Result, Type, state};
 use sqlparser::ast::{DataType, Expr, Ident, ObjectName, Query};
 use sqlparser::dialect::PostgreSqlDialect;
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
-use sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer, Whitespace};
+use sqlparser::tokenizer::{Token, Tokenizer};
 use std::fmt::Display;
 
 /// LIMIT: the tokens of one statement, with the spaces between them.
@@ -28,7 +28,7 @@ pub(crate) struct Reader {
     /// The highest number of a parameter.
     pub parameters: usize,
     pub dialect: Dialect,
-    /// In MySQL's dialect, the text to which the spans of the tokens refer.
+    /// The text to which the spans of the tokens refer.
     source: String,
 }
 
@@ -53,7 +53,7 @@ pub(crate) fn unsupported(what: &str, part: &dyn Display) -> Error {
 
 /// Lets `read` read all of `text`, on a stack that is large enough.
 pub(crate) fn read<T>(text: &str, read: impl FnOnce(&mut Reader) -> Result<T>) -> Result<T> {
-    read_in(Dialect::Postgres, text, read)
+    read_in(&crate::Postgres, text, read)
 }
 
 pub(crate) fn read_in<T>(
@@ -61,14 +61,7 @@ pub(crate) fn read_in<T>(
     text: &str,
     read: impl FnOnce(&mut Reader) -> Result<T>,
 ) -> Result<T> {
-    let (tokens, grammar, source): (_, &'static dyn sqlparser::dialect::Dialect, _) = match dialect {
-        Dialect::Mysql => (
-            mysql::syntax::tokens(text, TOKENS_MAX)?,
-            &mysql::syntax::Syntax,
-            text,
-        ),
-        Dialect::Postgres => (postgres_tokens(text)?, &grammar::Postgres, ""),
-    };
+    let tokens = dialect.tokens(text, TOKENS_MAX)?;
     if tokens.len() > TOKENS_MAX {
         return Err(too_complex("is too long; split it"));
     }
@@ -82,73 +75,16 @@ pub(crate) fn read_in<T>(
         STACK_BYTES + tokens.len() * STACK_BYTES_PER_TOKEN,
     );
     stacker::maybe_grow(stack, stack, || {
-        let parser = Parser::new(grammar).with_recursion_limit(DEPTH_MAX);
+        let parser = Parser::new(dialect.grammar()).with_recursion_limit(DEPTH_MAX);
         let mut reader = Reader {
             parser: parser.with_tokens_with_locations(tokens),
             parameters,
             dialect,
-            source: source.to_owned(),
+            source: text.to_owned(),
         };
         let result = read(&mut reader)?;
         reader.end().map(|()| result)
     })
-}
-
-fn postgres_tokens(text: &str) -> Result<Vec<TokenWithSpan>> {
-    // The tokenizer cannot stop at a number of tokens.
-    if text.len() > TOKENS_MAX && orion_lexer::postgres::tokens(text).nth(TOKENS_MAX).is_some() {
-        return Err(too_complex("is too long; split it"));
-    }
-    let mut tokens = Vec::new();
-    let counted = |token| {
-        orion_heap::checkpoint(grammar::STEPS);
-        token
-    };
-    Tokenizer::new(&PostgreSqlDialect {}, text)
-        .tokenize_with_location_into_buf_with_mapper(&mut tokens, counted)
-        .map_err(|error| syntax(error.into()))?;
-    strengthen_locks(&mut tokens);
-    Ok(split_signs(tokens))
-}
-
-/// Reads `j->-1` as `j -> -1`. The tokenizer takes the sign for a part of the operator.
-fn split_signs(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
-    let arrow = |token: &TokenWithSpan| match &token.token {
-        Token::CustomBinaryOperator(text) if text == "->-" => Some(Token::Arrow),
-        Token::CustomBinaryOperator(text) if text == "->>-" => Some(Token::LongArrow),
-        _ => None,
-    };
-    if tokens.iter().all(|token| arrow(token).is_none()) {
-        return tokens;
-    }
-    let split = |token: TokenWithSpan| match arrow(&token) {
-        Some(arrow) => [arrow, Token::Minus].map(|it| Some(TokenWithSpan::new(it, token.span))),
-        None => [Some(token), None],
-    };
-    tokens.into_iter().flat_map(split).flatten().collect()
-}
-
-/// Turns FOR NO KEY UPDATE and FOR KEY SHARE, which the parser lacks, into FOR UPDATE and FOR SHARE.
-fn strengthen_locks(tokens: &mut [TokenWithSpan]) {
-    use Keyword::{FOR, KEY, NO, SHARE, UPDATE};
-    let keyword = |token: &TokenWithSpan| match &token.token {
-        Token::Whitespace(_) => None,
-        Token::Word(word) => Some(word.keyword),
-        _ => Some(Keyword::NoKeyword),
-    };
-    for start in 0..tokens.len() {
-        if keyword(&tokens[start]) != Some(FOR) {
-            continue;
-        }
-        let words = (start + 1..tokens.len()).filter_map(|index| Some((index, keyword(&tokens[index])?)));
-        if let [(_, NO), (_, KEY), (end, UPDATE)] | [(_, KEY), (end, SHARE), ..] =
-            Vec::from_iter(words.take(3))[..]
-        {
-            for token in &mut tokens[start + 1..end] {
-                token.token = Token::Whitespace(Whitespace::Space);
-            }
-        }
-    }
 }
 
 /// The index of `$1`, `$2` and so on, from zero.
@@ -192,9 +128,9 @@ pub(crate) fn renamed(source: &str, old: &str, new: &str) -> String {
 
 /// The name that a definition or an alias gives.
 pub(crate) fn given_name(ident: &Ident, dialect: Dialect) -> String {
-    match dialect {
-        Dialect::Postgres => name_of(ident),
-        Dialect::Mysql => ident.value.clone(),
+    match dialect.rules().ignores_case {
+        true => ident.value.clone(),
+        false => name_of(ident),
     }
 }
 

@@ -29,18 +29,6 @@ pub(crate) fn literal(value: &Value) -> String {
     }
 }
 
-/// An expression that fails with an error if `condition` is true, and otherwise is `value`.
-pub(crate) fn unless(condition: &str, state: &str, message: &str, value: &str) -> String {
-    let message = string(&format!("{message} (SQLSTATE {state})"));
-    format!("pg('_unless bool text untyped untyped', {condition}, {message}, {value})")
-}
-
-/// An integer for a column, which fails as SQLite's own constraint does if it is NULL.
-pub(crate) fn required(table: &str, column: &str, value: &str) -> String {
-    let message = string(&format!("NOT NULL constraint failed: {table}.{column}"));
-    format!("pg('_required text int8 int8', {message}, {value})")
-}
-
 /// The highest number of a parameter.
 pub(crate) fn parameter_count(sql: &str) -> usize {
     let marks = orion_lexer::tokens(sql).filter(|(at, _)| &sql[at.clone()] == "?");

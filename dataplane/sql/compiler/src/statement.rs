@@ -3,9 +3,10 @@
 use crate::analyze::{Analyzer, Destination};
 use crate::define::Change;
 use crate::long_insert::LongInsert;
+use crate::postgres::copy;
 use crate::reader::{self, Reader, syntax};
 use crate::sql::parameter_count;
-use crate::{Column, Dialect, Plan, Schema, Step, copy};
+use crate::{Column, Plan, Schema, Step};
 use orion_sql_types::{Base, Error, Result, Type, Zone, state};
 use sqlparser::ast::{Expr, Query, SelectItem, SetExpr, Statement};
 
@@ -29,7 +30,7 @@ const COMMANDS: &str = "ALTER CALL CHECKPOINT CLUSTER COMMENT CREATE DISCARD DO 
 
 /// Translates one statement. `parameters` has the types that the client has declared.
 pub fn translate(text: &str, schema: &Schema, zone: &Zone, parameters: &[Option<Type>]) -> Result<Plan> {
-    let long = LongInsert::of(Dialect::Postgres, text);
+    let long = LongInsert::of(&crate::Postgres, text);
     let text = long.as_ref().map_or(text, |long| &long.text);
     let (plan, steps) = reader::read(text, |reader| {
         let mut parameters = parameters.to_vec();

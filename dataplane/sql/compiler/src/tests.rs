@@ -261,7 +261,7 @@ fn every_relation_of_the_catalog_can_be_read() {
     let shop = shop();
     shop.rows("CREATE TABLE line (sale int REFERENCES sale, n int CHECK (n > 0))");
     shop.rows("CREATE VIEW dear AS SELECT * FROM sale WHERE price > 100");
-    for name in crate::catalog::ENTRIES
+    for name in crate::postgres::catalog::ENTRIES
         .keys()
         .filter(|name| !name.starts_with('_'))
     {

@@ -1,11 +1,13 @@
 //! Aggregates and window functions.
 
-use super::call::Expansion;
 use super::compare::{check_ordered, key, sort_term};
 use super::overload::{DEFINITIONS, Kind};
 use super::{Analyzer, Typed};
+use crate::postgres::call::Expansion;
 use crate::reader::{name_of, unsupported};
-use crate::sql::list;
+use crate::tree::list;
+use crate::tree::scope_bit;
+use crate::tree::{Part, Sql, sql};
 use orion_sql_types::cast::Context;
 use orion_sql_types::{Base, Error, Result, Value, state};
 use sqlparser::ast::{
@@ -15,11 +17,12 @@ use sqlparser::ast::{
 
 /// The clauses of an aggregate's call, in SQLite's dialect.
 #[derive(Clone, Default)]
-pub(super) struct Decoration {
+pub(crate) struct Decoration {
     pub is_distinct: bool,
-    pub order: String,
+    pub order: Sql,
     /// FILTER and OVER.
-    pub after: String,
+    pub after: Sql,
+    pub is_window: bool,
     /// Whether rows leave the window.
     pub moves: bool,
     /// That of MySQL's GROUP_CONCAT.
@@ -27,7 +30,7 @@ pub(super) struct Decoration {
 }
 
 impl Analyzer<'_> {
-    pub(super) fn aggregate(
+    pub(crate) fn aggregate(
         &mut self,
         name: &str,
         function: &Function,
@@ -76,13 +79,10 @@ impl Analyzer<'_> {
                 .first()
                 .filter(|first| decoration.order.is_empty() && first.value().is_none() && name != "count")
             {
-                decoration.order = format!(" ORDER BY {} NULLS LAST", key(first)?);
+                decoration.order = sql!(" ORDER BY {} NULLS LAST", key(first)?);
             }
         }
-        if self.is_mysql() {
-            return self.mysql_aggregate(name, arguments, decoration);
-        }
-        self.decorated(name, arguments, decoration)
+        self.dialect.aggregate(self, name, arguments, decoration)
     }
 
     /// An aggregate of only the columns of an outer query belongs to that query.
@@ -90,7 +90,7 @@ impl Analyzer<'_> {
         let mentions = |depth: usize| {
             arguments
                 .iter()
-                .any(|argument| argument.sql.contains(&format!("_{depth}_")))
+                .any(|argument| argument.sql.facts().scopes & scope_bit(depth) != 0)
         };
         match !mentions(self.scopes.len()) && (1..self.scopes.len()).any(mentions) {
             true => Err(Error::unsupported(
@@ -122,14 +122,14 @@ impl Analyzer<'_> {
                 FunctionArgumentClause::OrderBy(order) => {
                     decoration.order = self.order_clause(order, arguments)?.0
                 }
-                FunctionArgumentClause::Separator(text) if self.is_mysql() => {
-                    decoration.separator = Some(self.mysql_literal(&text.value)?)
+                FunctionArgumentClause::Separator(text) if self.rules().sorts_by_arguments => {
+                    decoration.separator = Some(self.expr(&sqlparser::ast::Expr::Value(text.clone()))?)
                 }
                 other => return Err(unsupported("the clause", other)),
             }
         }
         if let Some(filter) = &function.filter {
-            decoration.after = format!(" FILTER (WHERE {})", self.condition(filter, "FILTER")?);
+            decoration.after = sql!(" FILTER (WHERE {})", self.condition(filter, "FILTER")?);
         }
         let window = match &function.over {
             None => return Ok(decoration),
@@ -146,9 +146,9 @@ impl Analyzer<'_> {
             partition.push(key(&self.settled(value)?)?);
         }
         let partition = if partition.is_empty() {
-            String::new()
+            Sql::default()
         } else {
-            format!("PARTITION BY {}", crate::sql::list(partition))
+            sql!("PARTITION BY {}", crate::tree::list(partition))
         };
         let (order, keys) = self.order_clause(&window.order_by, &[])?;
         let frame = window
@@ -156,10 +156,11 @@ impl Analyzer<'_> {
             .as_ref()
             .map(|frame| self.frame(frame, &keys))
             .transpose()?;
+        decoration.is_window = true;
         decoration.moves = window
             .window_frame
             .is_some_and(|frame| frame.start_bound != WindowFrameBound::Preceding(None));
-        decoration.after += &format!(" OVER ({partition}{order}{})", frame.unwrap_or_default());
+        decoration.after += &sql!(" OVER ({}{}{})", partition, order, frame.unwrap_or_default());
         Ok(decoration)
     }
 
@@ -179,7 +180,7 @@ impl Analyzer<'_> {
     }
 
     /// Completes a window with the clauses of the one that it names.
-    pub(super) fn inherited(&mut self, window: &WindowSpec) -> Result<WindowSpec> {
+    pub(crate) fn inherited(&mut self, window: &WindowSpec) -> Result<WindowSpec> {
         let mut window = window.clone();
         if let Some(name) = window.window_name.take() {
             let base = self.named_window(&name)?;
@@ -200,10 +201,12 @@ impl Analyzer<'_> {
 
     /// Returns ORDER BY with a space before it, or nothing, and the values that it sorts by.
     /// In MySQL's dialect, a number is a position among the `arguments`.
-    fn order_clause(&mut self, order: &[OrderByExpr], arguments: &[Typed]) -> Result<(String, Vec<Typed>)> {
+    fn order_clause(&mut self, order: &[OrderByExpr], arguments: &[Typed]) -> Result<(Sql, Vec<Typed>)> {
         let (mut terms, mut values) = (Vec::new(), Vec::new());
         for term in order {
-            let value = match super::mysql::position_in(&term.expr).filter(|_| self.is_mysql()) {
+            let value = match crate::mysql::analyze::position_in(&term.expr)
+                .filter(|_| self.rules().sorts_by_arguments)
+            {
                 Some(digits) => {
                     let index = digits.parse::<usize>().ok().and_then(|it| it.checked_sub(1));
                     let message = format_args!("Unknown column '{digits}' in 'order clause'");
@@ -219,24 +222,24 @@ impl Analyzer<'_> {
         }
         Ok((
             if terms.is_empty() {
-                String::new()
+                Sql::default()
             } else {
-                format!(" ORDER BY {}", list(terms))
+                sql!(" ORDER BY {}", list(terms))
             },
             values,
         ))
     }
 
-    fn frame(&mut self, frame: &WindowFrame, keys: &[Typed]) -> Result<String> {
+    fn frame(&mut self, frame: &WindowFrame, keys: &[Typed]) -> Result<Sql> {
         let is_whole = matches!(keys, [key] if key.ty.scalar().is_some_and(Base::is_integer));
         let mut bound = |bound: &WindowFrameBound| {
             let (offset, direction) = match bound {
-                WindowFrameBound::CurrentRow => return Ok("CURRENT ROW".to_owned()),
+                WindowFrameBound::CurrentRow => return Ok(sql!("CURRENT ROW")),
                 WindowFrameBound::Preceding(offset) => (offset, "PRECEDING"),
                 WindowFrameBound::Following(offset) => (offset, "FOLLOWING"),
             };
             let Some(offset) = offset else {
-                return Ok(format!("UNBOUNDED {direction}"));
+                return Ok(sql!("UNBOUNDED {}", direction));
             };
             if frame.units == WindowFrameUnits::Range && !is_whole {
                 return Err(Error::unsupported(
@@ -244,21 +247,22 @@ impl Analyzer<'_> {
                 ));
             }
             let offset = self.expr(offset)?;
-            Ok(format!(
-                "{} {direction}",
-                self.coerce(offset, Base::Int8.ty(), Context::Implicit)?.sql
+            Ok(sql!(
+                "{} {}",
+                self.coerce(offset, Base::Int8.ty(), Context::Implicit)?.sql,
+                direction
             ))
         };
         let end = frame.end_bound.as_ref().unwrap_or(&WindowFrameBound::CurrentRow);
-        Ok(format!(
+        Ok(sql!(
             " {} BETWEEN {} AND {}",
-            frame.units,
+            frame.units.to_string(),
             bound(&frame.start_bound)?,
             bound(end)?
         ))
     }
 
-    fn decorated(
+    pub(crate) fn decorated(
         &mut self,
         mut name: &str,
         mut arguments: Vec<Typed>,
@@ -289,7 +293,7 @@ impl Analyzer<'_> {
                 )?;
                 return self.coerce(value, choice.result, Context::Explicit);
             }
-            (Kind::Window, _) if !decoration.after.contains(" OVER (") => {
+            (Kind::Window, _) if !decoration.is_window => {
                 return Err(Error::new(
                     state::WRONG_OBJECT_TYPE,
                     format_args!("window function {name} requires an OVER clause"),
@@ -328,7 +332,17 @@ impl Analyzer<'_> {
             },
         ) = (self.fill(inside, &arguments)?, decoration);
         Ok(Typed::new(
-            format!("{before}{window}({distinct}{inside}{order}){clauses}{after}"),
+            sql!(
+                "{}{}({}{}{}){}{}",
+                before,
+                window,
+                distinct,
+                inside,
+                order,
+                clauses,
+                after
+            )
+            .noting(|facts| facts.has_count |= name == "count"),
             choice.result,
         ))
     }

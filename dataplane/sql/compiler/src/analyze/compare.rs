@@ -1,9 +1,10 @@
 //! Comparisons, patterns, and the keys by which rows are sorted and grouped.
 
-use super::coerce::common_type;
 use super::{Analyzer, Typed};
 use crate::Dialect;
-use crate::sql::list;
+use crate::postgres::coerce::common_type;
+use crate::tree::list;
+use crate::tree::{Part, Sql, sql};
 use orion_sql_types::cast::Context;
 use orion_sql_types::functions::like_to_glob;
 use orion_sql_types::mysql::Name;
@@ -11,7 +12,7 @@ use orion_sql_types::{Base, Error, Result, Type, Value, array, state};
 use sqlparser::ast::{OrderByExpr, OrderBySort};
 
 /// Fails unless SQLite can order values of this type as PostgreSQL does.
-pub(super) fn check_ordered(ty: Type) -> Result<()> {
+pub(crate) fn check_ordered(ty: Type) -> Result<()> {
     let name = || ty.plain().sql_name();
     match ty.base {
         Base::Json if ty.traits.name.is_some() => Err(Error::unsupported("sorting or grouping by JSON")),
@@ -28,7 +29,7 @@ pub(super) fn check_ordered(ty: Type) -> Result<()> {
     }
 }
 
-pub(super) fn untyped() -> Error {
+pub(crate) fn untyped() -> Error {
     Error::new(
         state::DATATYPE_MISMATCH,
         "a column has no type that this dialect knows; cast it to a string first",
@@ -36,13 +37,22 @@ pub(super) fn untyped() -> Error {
 }
 
 /// The SQL by which a value is sorted or grouped.
-pub(crate) fn key(value: &Typed) -> Result<String> {
+pub(crate) fn key(value: &Typed) -> Result<Sql> {
     check_ordered(value.ty)?;
+    if let Some(members) = &value.members {
+        let branch =
+            |(member, number): (&String, usize)| sql!(" WHEN {} THEN {}", crate::sql::string(member), number);
+        return Ok(sql!(
+            "(CASE {}{} END)",
+            value,
+            Sql::joined("", members.iter().zip(1..).map(branch))
+        ));
+    }
     Ok(value.stored.clone().unwrap_or_else(|| value.collated()))
 }
 
 /// The SQL by which values of one type are compared with each other.
-pub(super) fn keys(values: &[Typed]) -> Result<Vec<String>> {
+pub(crate) fn keys(values: &[Typed]) -> Result<Vec<Sql>> {
     values.iter().try_for_each(|value| check_ordered(value.ty))?;
     let stored = values
         .iter()
@@ -52,8 +62,8 @@ pub(super) fn keys(values: &[Typed]) -> Result<Vec<String>> {
 }
 
 /// A term of ORDER BY. PostgreSQL sorts NULL after all values, and SQLite and MySQL before them.
-pub(super) fn sort_term(value: &Typed, order: &OrderByExpr, dialect: Dialect) -> Result<Option<String>> {
-    if value.ty.traits.name == Some(Name::Enum) && value.stored.is_none() {
+pub(crate) fn sort_term(value: &Typed, order: &OrderByExpr, dialect: Dialect) -> Result<Option<Sql>> {
+    if value.ty.traits.name == Some(Name::Enum) && value.members.is_none() {
         return Err(Error::unsupported(
             "sorting by an enum that is a column of a view",
         ));
@@ -63,21 +73,26 @@ pub(super) fn sort_term(value: &Typed, order: &OrderByExpr, dialect: Dialect) ->
         sort => matches!(sort, Some(OrderBySort::Desc)),
     };
     let nulls = match order.options.nulls_first.unwrap_or(is_descending) {
-        _ if value.is_never_null || (dialect == Dialect::Mysql && order.options.nulls_first.is_none()) => "",
+        _ if value.is_never_null
+            || (dialect.rules().sorts_nulls_first && order.options.nulls_first.is_none()) =>
+        {
+            ""
+        }
         true => " NULLS FIRST",
         false => " NULLS LAST",
     };
-    let term = format!(
-        "{}{}{nulls}",
+    let term = sql!(
+        "{}{}{}",
         key(value)?,
-        if is_descending { " DESC" } else { "" }
+        if is_descending { " DESC" } else { "" },
+        nulls
     );
     // SQLite would take an integer for the number of a column.
     Ok(value.value().is_none().then_some(term))
 }
 
 /// The type in which PostgreSQL compares two values.
-pub(super) fn comparison_type(operator: &str, left: Type, right: Type) -> Result<Type> {
+pub(crate) fn comparison_type(operator: &str, left: Type, right: Type) -> Result<Type> {
     use Base::{Bpchar, Dynamic, Float4, Float8, Oid, Text, Unknown, Varchar};
     let (left, right) = (left.plain(), right.plain());
     let base = match (left.scalar(), right.scalar()) {
@@ -111,7 +126,7 @@ pub(super) fn comparison_type(operator: &str, left: Type, right: Type) -> Result
 }
 
 /// Pairs the members of two records, or two other values.
-pub(super) fn pairs(left: Typed, right: Typed) -> Result<Vec<(Typed, Typed)>> {
+pub(crate) fn pairs(left: Typed, right: Typed) -> Result<Vec<(Typed, Typed)>> {
     match (left.fields.len(), right.fields.len()) {
         (0, 0) => Ok(vec![(left, right)]),
         (a, b) if a == b => Ok(left
@@ -129,15 +144,16 @@ pub(super) fn pairs(left: Typed, right: Typed) -> Result<Vec<(Typed, Typed)>> {
 
 impl Analyzer<'_> {
     /// The SQL by which two values are compared.
-    pub(super) fn comparable(
+    pub(crate) fn comparable(&mut self, operator: &str, left: Typed, right: Typed) -> Result<(Sql, Sql)> {
+        self.dialect.comparable(self, operator, left, right)
+    }
+
+    pub(crate) fn postgres_comparable(
         &mut self,
         operator: &str,
         left: Typed,
         right: Typed,
-    ) -> Result<(String, String)> {
-        if self.is_mysql() {
-            return self.mysql_comparable(left, right);
-        }
+    ) -> Result<(Sql, Sql)> {
         let ty = comparison_type(operator, left.ty, right.ty)?;
         let both = [
             self.coerce(left, ty, Context::Implicit)?,
@@ -148,8 +164,8 @@ impl Analyzer<'_> {
     }
 
     /// Compares two values or two records with an operator of SQLite.
-    pub(super) fn compare(&mut self, operator: &str, left: Typed, right: Typed) -> Result<Typed> {
-        if let Some(test) = self.mysql_json_test(operator, &left, &right)? {
+    pub(crate) fn compare(&mut self, operator: &str, left: Typed, right: Typed) -> Result<Typed> {
+        if let Some(test) = self.dialect.own_comparison(self, operator, &left, &right)? {
             return Ok(test);
         }
         let pairs = pairs(left, right)?
@@ -157,17 +173,17 @@ impl Analyzer<'_> {
             .map(|(left, right)| self.comparable(operator, left, right));
         let (left, right): (Vec<_>, Vec<_>) = pairs.collect::<Result<_>>()?;
         Ok(Typed::boolean(match left.len() {
-            1 => format!("({} {operator} {})", left[0], right[0]),
-            _ => format!("(({}) {operator} ({}))", list(left), list(right)),
+            1 => sql!("({} {} {})", left[0], operator, right[0]),
+            _ => sql!("(({}) {} ({}))", list(left), operator, list(right)),
         }))
     }
 
-    pub(super) fn in_list(&mut self, left: Typed, items: Vec<Typed>) -> Result<Typed> {
+    pub(crate) fn in_list(&mut self, left: Typed, items: Vec<Typed>) -> Result<Typed> {
         let types: Vec<Type> = [&left].into_iter().chain(&items).map(|value| value.ty).collect();
         let is_uniform = items.len() > 1
             && items
                 .iter()
-                .all(|item| item.value().is_some() || item.sql.starts_with('?'));
+                .all(|item| item.value().is_some() || item.sql.parameter().is_some());
         let common = common_type(&types, "IN")
             .ok()
             .filter(|ty| is_uniform && !ty.is(Base::Record));
@@ -189,10 +205,10 @@ impl Analyzer<'_> {
             values.push(self.coerce(item, ty, Context::Implicit)?);
         }
         let keys = keys(&values)?;
-        Ok(Typed::boolean(format!("({} IN ({}))", keys[0], list(&keys[1..]))))
+        Ok(Typed::boolean(sql!("({} IN ({}))", keys[0], list(&keys[1..]))))
     }
 
-    pub(super) fn like(
+    pub(crate) fn like(
         &mut self,
         value: Typed,
         pattern: Typed,
@@ -228,13 +244,13 @@ impl Analyzer<'_> {
             _ => self.runtime("_glob", &[pattern, escape], text),
         };
         Ok(Typed::boolean(match ignores_case {
-            true => format!("(lower({}) GLOB lower({}))", value.sql, glob.sql),
-            false => format!("({} GLOB {})", value.sql, glob.sql),
+            true => sql!("(lower({}) GLOB lower({}))", value.sql, glob.sql),
+            false => sql!("({} GLOB {})", value.sql, glob.sql),
         }))
     }
 
     /// GREATEST or LEAST, which skip NULL. `function` is SQLite's `max` or `min`, which do not.
-    pub(super) fn extreme(&mut self, function: &str, values: Vec<Typed>) -> Result<Typed> {
+    pub(crate) fn extreme(&mut self, function: &str, values: Vec<Typed>) -> Result<Typed> {
         let mut values = self.unify(values, if function == "max" { "GREATEST" } else { "LEAST" })?;
         let ty = values[0].ty;
         check_ordered(ty)?;
@@ -244,32 +260,32 @@ impl Analyzer<'_> {
         if values.len() > 100
             || values
                 .iter()
-                .any(|value| !value.is_never_null && super::is_volatile(&value.sql))
+                .any(|value| !value.is_never_null && value.sql.is_volatile())
         {
             return Err(Error::unsupported(
-                "GREATEST or LEAST of a random value, or of over 100 values,",
+                "GREATEST or LEAST of a volatile value, or of over 100 values,",
             ));
         }
         let all = list(values.iter().map(|value| &value.sql));
         let filled = |value: &Typed| match value.is_never_null {
             true => value.collated(),
-            false => Typed::new(format!("coalesce({}, {all})", value.sql), ty).collated(),
+            false => Typed::new(sql!("coalesce({}, {})", value.sql, all), ty).collated(),
         };
         // Of equal values SQLite's `min` returns the last.
-        let mut filled: Vec<String> = values.iter().map(filled).collect();
+        let mut filled: Vec<Sql> = values.iter().map(filled).collect();
         if function == "min" {
             filled.reverse();
         }
-        Ok(Typed::new(format!("{function}({})", list(filled)), ty))
+        Ok(Typed::new(sql!("{}({})", function, list(filled)), ty))
     }
 }
 
 /// Joins conditions with OR in a balanced tree, because SQLite limits the depth of an expression.
-pub(super) fn any_of(tests: &[String]) -> String {
+pub(crate) fn any_of(tests: &[Sql]) -> Sql {
     match tests {
-        [] => "0".to_owned(),
+        [] => sql!("0"),
         [only] => only.clone(),
-        _ => format!(
+        _ => sql!(
             "({} OR {})",
             any_of(&tests[..tests.len() / 2]),
             any_of(&tests[tests.len() / 2..])

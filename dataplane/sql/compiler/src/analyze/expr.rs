@@ -1,7 +1,8 @@
 //! Expressions.
 
-use super::{Analyzer, Field, SQL_BYTES_MAX, Typed, is_volatile, scope};
+use super::{Analyzer, Field, SQL_BYTES_MAX, Typed, scope};
 use crate::reader::{self, name_of, parts_of, type_of, unsupported};
+use crate::tree::{Part, Sql, sql};
 use orion_sql_types::cast::Context;
 use orion_sql_types::{Base, Error, Result, Type, Value, array, state};
 use sqlparser::ast::{
@@ -10,7 +11,7 @@ use sqlparser::ast::{
 };
 
 /// The functions that are called without parentheses.
-pub(super) const KEYWORD_FUNCTIONS: [&str; 6] = [
+pub(crate) const KEYWORD_FUNCTIONS: [&str; 6] = [
     "current_catalog",
     "current_role",
     "current_schema",
@@ -19,20 +20,20 @@ pub(super) const KEYWORD_FUNCTIONS: [&str; 6] = [
     "user",
 ];
 
-pub(super) fn not(value: Typed, is_negated: bool) -> Typed {
+pub(crate) fn not(value: Typed, is_negated: bool) -> Typed {
     if is_negated {
-        Typed::boolean(format!("(NOT {})", value.sql))
+        Typed::boolean(sql!("(NOT {})", value.sql))
     } else {
         value
     }
 }
 
-pub(super) fn unknown(text: &str) -> Typed {
+pub(crate) fn unknown(text: &str) -> Typed {
     Typed::constant(Value::Text(text.to_owned()), Base::Unknown.ty())
 }
 
 /// The symbol of an operator, which `OPERATOR(pg_catalog.~)` has too.
-pub(super) fn symbol_of(operator: &BinaryOperator) -> String {
+pub(crate) fn symbol_of(operator: &BinaryOperator) -> String {
     match operator {
         BinaryOperator::PGCustomBinaryOperator(path) => path.last().cloned().unwrap_or_default(),
         operator => operator.to_string(),
@@ -40,10 +41,10 @@ pub(super) fn symbol_of(operator: &BinaryOperator) -> String {
     .replace("!=", "<>")
 }
 
-pub(super) fn repeatable(value: Typed, construct: &str) -> Result<Typed> {
-    match is_volatile(&value.sql) && value.sql.contains("random()") {
+pub(crate) fn repeatable(value: Typed, construct: &str) -> Result<Typed> {
+    match value.sql.is_volatile() {
         true => Err(Error::unsupported(format_args!(
-            "a random value as the operand of {construct}"
+            "a volatile value as the operand of {construct}"
         ))),
         false => Ok(value),
     }
@@ -52,12 +53,9 @@ pub(super) fn repeatable(value: Typed, construct: &str) -> Result<Typed> {
 impl Analyzer<'_> {
     pub(crate) fn expr(&mut self, expr: &Expr) -> Result<Typed> {
         let uses = self.scope().uses.len();
-        let typed = self.deeper(|this| match this.is_mysql() {
-            true => this.mysql_expr(expr),
-            false => this.any_expr(expr),
-        })?;
-        orion_heap::checkpoint(typed.sql.len() / 8 + self.scope().groups.len());
-        if typed.sql.len() > SQL_BYTES_MAX {
+        let typed = self.deeper(|this| this.dialect.expr(this, expr))?;
+        orion_heap::checkpoint(self.scope().groups.len());
+        if typed.sql.bytes() > SQL_BYTES_MAX {
             return Err(reader::too_complex("is too long once it is translated"));
         }
         if self.scope().groups.contains(&typed.sql) {
@@ -66,12 +64,12 @@ impl Analyzer<'_> {
         Ok(typed)
     }
 
-    pub(super) fn exprs<'e>(&mut self, exprs: impl IntoIterator<Item = &'e Expr>) -> Result<Vec<Typed>> {
+    pub(crate) fn exprs<'e>(&mut self, exprs: impl IntoIterator<Item = &'e Expr>) -> Result<Vec<Typed>> {
         exprs.into_iter().map(|expr| self.expr(expr)).collect()
     }
 
     /// Returns the SQL of an expression that must be a boolean.
-    pub(crate) fn condition(&mut self, expr: &Expr, construct: &str) -> Result<String> {
+    pub(crate) fn condition(&mut self, expr: &Expr, construct: &str) -> Result<Sql> {
         let value = self.expr(expr)?;
         Ok(self.as_boolean(value, construct)?.sql)
     }
@@ -81,7 +79,7 @@ impl Analyzer<'_> {
         self.call(name, arguments)
     }
 
-    pub(super) fn any_expr(&mut self, expr: &Expr) -> Result<Typed> {
+    pub(crate) fn any_expr(&mut self, expr: &Expr) -> Result<Typed> {
         match expr {
             Expr::Identifier(name)
                 if name.quote_style.is_none() && KEYWORD_FUNCTIONS.contains(&&*name_of(name)) =>
@@ -115,9 +113,10 @@ impl Analyzer<'_> {
                 right,
             } => {
                 let word = if *op == BinaryOperator::And { "AND" } else { "OR" };
-                Ok(Typed::boolean(format!(
-                    "({} {word} {})",
+                Ok(Typed::boolean(sql!(
+                    "({} {} {})",
                     self.condition(left, word)?,
+                    word,
                     self.condition(right, word)?
                 )))
             }
@@ -139,7 +138,7 @@ impl Analyzer<'_> {
             Expr::Exists { subquery, negated } => {
                 let rows = self.query(subquery)?;
                 Ok(not(
-                    Typed::boolean(format!("(EXISTS ({}))", rows.to_sql())),
+                    Typed::boolean(sql!("(EXISTS ({}))", rows.to_sql())),
                     *negated,
                 ))
             }
@@ -160,9 +159,10 @@ impl Analyzer<'_> {
 
     fn predicate(&mut self, expr: &Expr) -> Result<Typed> {
         let mut is = |operand: &Expr, test: &str| {
-            Ok(Typed::boolean(format!(
-                "({} {test})",
-                self.condition(operand, "IS")?
+            Ok(Typed::boolean(sql!(
+                "({} {})",
+                self.condition(operand, "IS")?,
+                test
             )))
         };
         match expr {
@@ -194,14 +194,14 @@ impl Analyzer<'_> {
             } => {
                 let mut value = repeatable(self.expr(expr)?, "BETWEEN")?;
                 let mut bounds = [self.expr(low)?, self.expr(high)?];
-                self.share_collation(&mut value, &mut bounds);
+                self.dialect.align(&mut value, &mut bounds);
                 let [low, high] = bounds;
                 let (above, below) = (
                     self.compare(">=", value.clone(), low)?,
                     self.compare("<=", value, high)?,
                 );
                 Ok(not(
-                    Typed::boolean(format!("({} AND {})", above.sql, below.sql)),
+                    Typed::boolean(sql!("({} AND {})", above.sql, below.sql)),
                     *negated,
                 ))
             }
@@ -338,7 +338,7 @@ impl Analyzer<'_> {
         }
     }
 
-    pub(super) fn literal(&mut self, value: &ast::Value) -> Result<Typed> {
+    pub(crate) fn literal(&mut self, value: &ast::Value) -> Result<Typed> {
         use ast::Value::*;
         match value {
             Number(digits, false) => self.number(digits),
@@ -409,7 +409,7 @@ impl Analyzer<'_> {
         }
     }
 
-    pub(super) fn binary(&mut self, operator: &str, left: Typed, right: Typed) -> Result<Typed> {
+    pub(crate) fn binary(&mut self, operator: &str, left: Typed, right: Typed) -> Result<Typed> {
         let (positive, is_negated) = operator
             .strip_prefix('!')
             .map_or((operator, false), |rest| (rest, true));
@@ -473,9 +473,9 @@ impl Analyzer<'_> {
         let (mut tests, mut results) = (Vec::new(), Vec::new());
         // PostgreSQL types a parameter where it first meets it, so its conditions are analyzed in turn.
         let mut compared = Vec::new();
-        if let Some(operand) = operand.as_mut().filter(|_| self.is_mysql()) {
+        if let Some(operand) = operand.as_mut().filter(|_| self.rules().types_literals) {
             compared = self.exprs(branches.iter().map(|branch| &branch.condition))?;
-            self.share_collation(operand, &mut compared);
+            self.dialect.align(operand, &mut compared);
         }
         let mut compared = compared.into_iter();
         for branch in branches {
@@ -497,19 +497,15 @@ impl Analyzer<'_> {
         let branches = tests
             .iter()
             .zip(&results[1..])
-            .map(|(test, result)| format!("WHEN {} THEN {} ", test.sql, result.sql));
+            .map(|(test, result)| sql!("WHEN {} THEN {} ", test.sql, result.sql));
         Ok(Typed::new(
-            format!(
-                "(CASE {}ELSE {} END)",
-                branches.collect::<String>(),
-                results[0].sql
-            ),
+            sql!("(CASE {}ELSE {} END)", Sql::joined("", branches), results[0].sql),
             results[0].ty,
         ))
     }
 
     /// NULLIF has the type in which its first argument is compared.
-    pub(super) fn null_if(&mut self, value: Typed, other: Typed) -> Result<Typed> {
+    pub(crate) fn null_if(&mut self, value: Typed, other: Typed) -> Result<Typed> {
         let ty = super::compare::comparison_type("=", value.ty, other.ty)?;
         let both = |test: fn(Base) -> bool| [value.ty, ty].iter().all(|it| it.scalar().is_some_and(test));
         let value = match both(Base::is_integer)
@@ -517,17 +513,31 @@ impl Analyzer<'_> {
             || both(Base::is_temporal)
             || value.ty.plain() == ty
         {
-            true => repeatable(value, "NULLIF")?,
-            false => self.coerce(repeatable(value, "NULLIF")?, ty, Context::Implicit)?,
+            true => value,
+            false => self.coerce(value, ty, Context::Implicit)?,
         };
-        let is_equal = self.compare("=", value.clone(), other)?;
-        Ok(Typed::new(
-            format!("(CASE WHEN {} THEN NULL ELSE {} END)", is_equal.sql, value.sql),
-            value.ty,
-        ))
+        self.null_if_equal(value, other)
     }
 
-    pub(super) fn row<'e>(&mut self, items: impl Iterator<Item = &'e Expr>) -> Result<Typed> {
+    /// SQLite's own function computes the value once, but serves only if that is compared as it is.
+    pub(crate) fn null_if_equal(&mut self, value: Typed, other: Typed) -> Result<Typed> {
+        let is_plain = value.fields.is_empty() && value.ty.base != Base::Json;
+        let keys = is_plain
+            .then(|| self.comparable("=", value.clone(), other.clone()).ok())
+            .flatten();
+        let sql = match keys {
+            Some((key, other)) if key == value.sql || key == value.collated() => {
+                sql!("nullif({}, {})", key, other)
+            }
+            _ => {
+                let is_equal = self.compare("=", repeatable(value.clone(), "NULLIF")?, other)?;
+                sql!("(CASE WHEN {} THEN NULL ELSE {} END)", is_equal, value)
+            }
+        };
+        Ok(Typed::new(sql, value.ty))
+    }
+
+    pub(crate) fn row<'e>(&mut self, items: impl Iterator<Item = &'e Expr>) -> Result<Typed> {
         let fields = self
             .exprs(items)?
             .into_iter()
@@ -634,17 +644,17 @@ impl Analyzer<'_> {
 
 /// A record passes the test if all its members do.
 fn null_test(value: &Typed, test: &str) -> Typed {
-    let tests: Vec<String> = match &value.fields[..] {
-        [] => vec![format!("{} {test}", value.stored.as_ref().unwrap_or(&value.sql))],
+    let tests: Vec<Sql> = match &value.fields[..] {
+        [] => vec![sql!("{} {}", value.stored.as_ref().unwrap_or(&value.sql), test)],
         fields => fields
             .iter()
-            .map(|field| format!("{} {test}", field.value.sql))
+            .map(|field| sql!("{} {}", field.value.sql, test))
             .collect(),
     };
-    Typed::boolean(format!("({})", tests.join(" AND ")))
+    Typed::boolean(sql!("({})", Sql::joined(" AND ", tests)))
 }
 
-pub(super) fn trim_name(side: Option<&TrimWhereField>) -> &'static str {
+pub(crate) fn trim_name(side: Option<&TrimWhereField>) -> &'static str {
     match side {
         Some(TrimWhereField::Leading) => "ltrim",
         Some(TrimWhereField::Trailing) => "rtrim",
@@ -652,7 +662,7 @@ pub(super) fn trim_name(side: Option<&TrimWhereField>) -> &'static str {
     }
 }
 
-pub(super) fn array_of(element: Type) -> Result<Type> {
+pub(crate) fn array_of(element: Type) -> Result<Type> {
     element
         .array()
         .ok_or_else(|| Error::unsupported(format_args!("an array of values of type {}", element.sql_name())))

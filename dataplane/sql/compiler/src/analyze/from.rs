@@ -1,20 +1,22 @@
 //! The FROM clause: tables, views, subqueries, functions and joins.
 
-use super::call::{Expansion, function_name, plain_arguments, zipped};
 use super::overload::{DEFINITIONS, Kind};
 use super::query::{columns_of, leaves, rebuild, rename};
 use super::scope::{Relation, Scope, only};
 use super::{Analyzer, Destination, Field, Rows, Typed};
+use crate::Argument;
+use crate::postgres::call::{Expansion, function_name, plain_arguments, zipped};
+use crate::postgres::catalog;
 use crate::reader::{self, Reader, name_of, parts_of, unsupported};
 use crate::schema::{Column, Table};
-use crate::sql::{list, quoted, unless};
-use crate::{Argument, Dialect, catalog, mysql};
+use crate::tree::{Part, Sql, sql};
+use crate::tree::{list, unless};
 use orion_sql_types::{Base, Error, Result, Type, state};
 use sqlparser::ast::{Expr, Join, JoinConstraint, JoinOperator, TableAlias, TableFactor, TableWithJoins};
 use std::sync::Arc;
 
 /// The SQL of an item of FROM, and the names that it adds.
-type Source = (String, Relation);
+type Source = (Sql, Relation);
 
 fn relation(name: &str, columns: Vec<Field>) -> Relation {
     Relation {
@@ -26,7 +28,7 @@ fn relation(name: &str, columns: Vec<Field>) -> Relation {
 
 impl Analyzer<'_> {
     /// Adds the relations to the scope, and returns the clause without its keyword.
-    pub(super) fn from(&mut self, items: &[TableWithJoins]) -> Result<String> {
+    pub(crate) fn from(&mut self, items: &[TableWithJoins]) -> Result<Sql> {
         let mut sql = Vec::new();
         for item in items {
             let joined = self.joined(item)?;
@@ -38,7 +40,7 @@ impl Analyzer<'_> {
                 )
             };
             sql.push(if !sql.is_empty() && item.joins.iter().any(keeps_right) {
-                format!("({joined})")
+                sql!("({})", joined)
             } else {
                 joined
             });
@@ -46,13 +48,13 @@ impl Analyzer<'_> {
         Ok(list(sql))
     }
 
-    fn joined(&mut self, item: &TableWithJoins) -> Result<String> {
+    fn joined(&mut self, item: &TableWithJoins) -> Result<Sql> {
         use JoinOperator::*;
         let start = self.scope().position();
         let mut sql = self.factor(&item.relation)?;
         for join in &item.joins {
             let (keyword, constraint) = match &join.join_operator {
-                Join(JoinConstraint::None) | Inner(JoinConstraint::None) if !self.is_mysql() => {
+                Join(JoinConstraint::None) | Inner(JoinConstraint::None) if !self.rules().joins_from_left => {
                     return Err(Error::new(state::SYNTAX_ERROR, "JOIN needs ON or USING"));
                 }
                 Join(constraint) | Inner(constraint) | CrossJoin(constraint) | StraightJoin(constraint) => {
@@ -87,20 +89,20 @@ impl Analyzer<'_> {
                     let names: Vec<String> = shared.map(|column| column.name.clone()).collect();
                     self.merge(&names, keyword, start.1, middle.1)?
                 }
-                JoinConstraint::None => "1".to_owned(),
+                JoinConstraint::None => sql!("1"),
                 JoinConstraint::UsingAlias(..) => return Err(unsupported("the join", join)),
             };
-            sql += &format!("{keyword} JOIN {right} ON {condition}");
+            sql += &sql!("{} JOIN {} ON {}", keyword, right, condition);
         }
         Ok(sql)
     }
 
     /// Replaces each pair of columns in USING with one, and returns the condition.
-    fn merge(&mut self, names: &[String], keyword: &str, start: usize, middle: usize) -> Result<String> {
+    fn merge(&mut self, names: &[String], keyword: &str, start: usize, middle: usize) -> Result<Sql> {
         let mut right = self.scope().columns.split_off(middle);
         let mut left = self.scope().columns.split_off(start);
-        let (mut tests, mut names) = (vec!["1".to_owned()], names.to_vec());
-        if self.is_mysql() {
+        let (mut tests, mut names) = (vec![sql!("1")], names.to_vec());
+        if self.rules().joins_from_left {
             if !matches!(keyword, "" | " LEFT") {
                 return Err(Error::unsupported("USING or NATURAL in a right join"));
             }
@@ -122,17 +124,17 @@ impl Analyzer<'_> {
             tests.push(self.compare("=", first.value.clone(), second.value.clone())?.sql);
             let mut both = self.unify(vec![first.value.clone(), second.value], "JOIN/USING")?;
             let value = match keyword {
-                " FULL" => Typed::new(format!("coalesce({}, {})", both[0].sql, both[1].sql), both[0].ty),
-                _ if self.is_mysql() => first.value.clone(),
+                " FULL" => Typed::new(sql!("coalesce({}, {})", both[0].sql, both[1].sql), both[0].ty),
+                _ if self.rules().joins_from_left => first.value.clone(),
                 _ => both.remove(usize::from(keyword == " RIGHT")),
             };
             self.scope().columns.push(Field { value, ..first });
         }
         self.scope().columns.extend(left.into_iter().chain(right));
-        Ok(tests.join(" AND "))
+        Ok(Sql::joined(" AND ", tests))
     }
 
-    fn factor(&mut self, factor: &TableFactor) -> Result<String> {
+    fn factor(&mut self, factor: &TableFactor) -> Result<Sql> {
         let (alias, (sql, mut relation)) = match factor {
             TableFactor::Table {
                 name,
@@ -147,7 +149,7 @@ impl Analyzer<'_> {
             other @ (TableFactor::Table { .. }
             | TableFactor::Function { .. }
             | TableFactor::UNNEST { .. })
-                if self.is_mysql() =>
+                if !self.rules().has_table_functions =>
             {
                 return Err(unsupported("in FROM, the item", other));
             }
@@ -214,10 +216,7 @@ impl Analyzer<'_> {
                 table_with_joins,
                 alias: None,
             } => {
-                return Ok(format!(
-                    "({})",
-                    self.deeper(|this| this.joined(table_with_joins))?
-                ));
+                return Ok(sql!("({})", self.deeper(|this| this.joined(table_with_joins))?));
             }
             other => return Err(unsupported("in FROM, the item", other)),
         };
@@ -225,7 +224,7 @@ impl Analyzer<'_> {
             relation.name = name_of(&alias.name);
             rename(&mut relation.columns, alias, self.dialect)?;
         }
-        if self.is_mysql() {
+        if self.rules().names_relations {
             let table = alias
                 .as_ref()
                 .map(|it| &it.name.value)
@@ -233,21 +232,29 @@ impl Analyzer<'_> {
             let table = table.unwrap_or(&relation.name);
             (relation.columns.iter_mut()).for_each(|it| (it.ignores_case, it.table) = (true, table.clone()));
         }
+        let bit = crate::tree::scope_bit(self.scopes.len());
+        for column in relation
+            .columns
+            .iter_mut()
+            .filter(|column| column.value.sql.facts().scopes & bit == 0)
+        {
+            column.value.sql = column.value.sql.clone().noting(|facts| facts.scopes |= bit);
+        }
         self.scope().add(relation).map(|()| sql)
     }
 
     fn derived(&mut self, name: &str, rows: Rows) -> Result<Source> {
         let (rows, alias) = (self.settle_rows(rows)?, self.new_alias());
         Ok((
-            format!("{} AS {alias}", rows.to_subquery()),
-            relation(name, columns_of(&rows.items, &alias)),
+            sql!("{} AS {}", rows.to_subquery(), alias),
+            relation(name, columns_of(&rows.items, &alias, self.scopes.len())),
         ))
     }
 
     /// In SQLite only a table function can use the tables before it, so the rows pass through an array.
     fn lateral(&mut self, rows: Rows) -> Result<Source> {
         let (rows, alias) = (self.settle_rows(rows)?, self.new_alias());
-        let inner = columns_of(&rows.items, "_rows");
+        let inner = columns_of(&rows.items, "_rows", 0);
         if leaves(&inner).iter().any(|value| value.ty.is(Base::Dynamic)) {
             return Err(super::compare::untyped());
         }
@@ -258,13 +265,14 @@ impl Analyzer<'_> {
                 .collect::<Vec<_>>(),
         );
         let columns = rebuild(&inner, &mut 0, &mut |number, value| {
-            self.of_element(format!("({alias}.value ->> {})", number - 1), value.ty)
+            self.of_element(sql!("({}.value ->> {})", alias, number - 1), value.ty)
         });
-        let array = format!(
-            "(SELECT json_group_array(json_array({row})) FROM {} AS _rows)",
+        let array = sql!(
+            "(SELECT json_group_array(json_array({})) FROM {} AS _rows)",
+            row,
             rows.to_subquery()
         );
-        Ok((format!("json_each({array}) AS {alias}"), relation("", columns)))
+        Ok((sql!("json_each({}) AS {}", array, alias), relation("", columns)))
     }
 
     fn function_rows(
@@ -283,15 +291,15 @@ impl Analyzer<'_> {
                 let (choice, mut arguments) = self.resolve(name, arguments)?;
                 if let Some(Typed { sql, .. }) = arguments.get_mut(2) {
                     *sql = unless(
-                        &format!("{sql} = 0"),
+                        &sql!("{} = 0", *sql),
                         state::INVALID_PARAMETER_VALUE,
                         "step size cannot equal zero",
-                        sql,
+                        &*sql,
                     );
                 }
-                let value = Typed::new(format!("{alias}.value"), choice.parameters[0]);
+                let value = Typed::new(sql!("{}.value", alias), choice.parameters[0]);
                 (
-                    format!("generate_series({})", list(arguments.iter().map(|it| &it.sql))),
+                    sql!("generate_series({})", list(arguments.iter().map(|it| &it.sql))),
                     vec![Field::new("", value)],
                 )
             } else if kind == Some(Kind::Table) && !is_numbered {
@@ -301,9 +309,9 @@ impl Analyzer<'_> {
                 if value.ty.is(Base::Dynamic) {
                     return Err(super::compare::untyped());
                 }
-                let column = self.of_element(format!("({alias}.value ->> 0)"), value.ty);
+                let column = self.of_element(sql!("({}.value ->> 0)", alias), value.ty);
                 (
-                    format!("json_each(json_array(json_array({})))", self.element_sql(&value)),
+                    sql!("json_each(json_array(json_array({})))", self.element_sql(&value)),
                     vec![Field::new("", column)],
                 )
             } else {
@@ -323,7 +331,7 @@ impl Analyzer<'_> {
                 );
                 for (index, array) in arrays.iter_mut().enumerate() {
                     array.value =
-                        self.of_element(format!("({alias}.value ->> {index})"), array.value.ty.element());
+                        self.of_element(sql!("({}.value ->> {})", alias, index), array.value.ty.element());
                 }
                 (sql, arrays)
             };
@@ -338,14 +346,14 @@ impl Analyzer<'_> {
         columns.extend(is_numbered.then(|| {
             Field::new(
                 "ordinality",
-                Typed::new(format!("({alias}.key + 1)"), Base::Int8.ty()),
+                Typed::new(sql!("({}.key + 1)", alias), Base::Int8.ty()),
             )
         }));
         let relation = Relation {
             is_value: columns.len() == 1,
             ..relation(name, columns)
         };
-        Ok((format!("{sql} AS {alias}"), relation))
+        Ok((sql!("{} AS {}", sql, alias), relation))
     }
 
     /// The call of one of SQLite's table functions, and its columns.
@@ -354,7 +362,7 @@ impl Analyzer<'_> {
         name: &str,
         arguments: Vec<Typed>,
         alias: &str,
-    ) -> Result<(String, Vec<Field>)> {
+    ) -> Result<(Sql, Vec<Field>)> {
         let (choice, arguments) = self.resolve(name, arguments)?;
         let column = |column: &str| {
             let (name, ty) = column.split_once(' ').expect("a column has a type");
@@ -364,21 +372,18 @@ impl Analyzer<'_> {
                 Some(number) => choice.parameters[number - 1].plain(),
                 None => Type::parse(ty).expect("the type is known"),
             };
-            Field::new(name, Typed::new(format!("{alias}.{name}"), ty))
+            Field::new(name, Typed::new(sql!("{}.{}", alias, name), ty))
         };
         let columns = choice.definition.body.split(", ").map(column).collect();
         Ok((
-            format!("{name}({})", list(arguments.iter().map(|it| &it.sql))),
+            sql!("{}({})", name, list(arguments.iter().map(|it| &it.sql))),
             columns,
         ))
     }
 
     fn table(&mut self, path: &[String]) -> Result<Source> {
         let name = path.last().cloned().unwrap_or_default();
-        let entry = match self.dialect {
-            Dialect::Postgres => catalog::find(path, self.expansion.is_some()),
-            Dialect::Mysql => mysql::catalog::find(path),
-        };
+        let entry = self.dialect.catalog_entry(path, self.expansion.is_some());
         let shared = self
             .shared
             .iter_mut()
@@ -394,8 +399,8 @@ impl Analyzer<'_> {
         };
         let alias = self.new_alias();
         Ok((
-            format!("{} AS {alias}", shared.sql_name),
-            relation(&name, columns_of(&shared.columns, &alias)),
+            sql!("{} AS {}", shared.sql_name, alias),
+            relation(&name, columns_of(&shared.columns, &alias, self.scopes.len())),
         ))
     }
 
@@ -424,7 +429,7 @@ impl Analyzer<'_> {
             ));
         }
         Ok((
-            format!("{} AS {alias}", quoted(&table.name)),
+            sql!("{} AS {}", Sql::table(&table.name), alias),
             Relation { name, ..relation },
         ))
     }
@@ -438,7 +443,7 @@ impl Analyzer<'_> {
             std::mem::take(&mut self.shared),
         );
         let outer_expansion = std::mem::replace(&mut self.expansion, expansion);
-        let dialect = std::mem::replace(&mut self.dialect, Dialect::Postgres);
+        let dialect = std::mem::replace(&mut self.dialect, &crate::Postgres);
         let rows = reader::read(source, |reader| self.query(&*reader.query()?));
         ((self.scopes, self.shared), self.expansion, self.dialect) = (outer, outer_expansion, dialect);
         rows
@@ -457,13 +462,13 @@ impl Analyzer<'_> {
                 }),
             )?,
             catalog::Content::Rows(index, columns) => {
-                let json = self.argument(Argument::Text(Arc::clone(&catalog::rows(self.schema)[index])))?;
+                let json = self.argument(Argument::Text(Arc::clone(&self.schema.catalog()[index])))?;
                 let item = |((name, ty), index)| {
-                    Field::new(name, Typed::new(format!("(_each.value ->> {index})"), ty))
+                    Field::new(name, Typed::new(sql!("(_each.value ->> {})", index), ty))
                 };
                 Rows::new(
                     catalog::columns(columns).zip(0_usize..).map(item).collect(),
-                    format!(" FROM json_each({json}) AS _each"),
+                    sql!(" FROM json_each({}) AS _each", json),
                 )
             }
         };
@@ -474,7 +479,7 @@ impl Analyzer<'_> {
         let shared = self.new_shared(entry.name.to_owned(), rows.items.clone());
         self.catalog.push((
             shared.clone(),
-            format!("{} AS MATERIALIZED ({})", shared.sql_name, rows.to_sql()),
+            sql!("{} AS MATERIALIZED ({})", shared.sql_name, rows.to_sql()),
         ));
         Ok(shared)
     }
@@ -493,7 +498,7 @@ pub(crate) fn table_columns<'t>(schema: &crate::Schema, table: &'t Table) -> &'t
     view.typed.get_or_init(|| {
         let zone = orion_sql_types::Zone::default();
         let mut analyzer = Analyzer::new(schema, &zone, Destination::Schema, Vec::new());
-        analyzer.dialect = Dialect::Postgres;
+        analyzer.dialect = &crate::Postgres;
         // SQLite has described the view, so it does not use itself.
         let rows = reader::read(&view.query, |reader: &mut Reader| {
             analyzer.query(&*reader.query()?)

@@ -1,30 +1,26 @@
-//! Resolves the names of a statement, gives each expression its type, and generates its SQL, in one pass.
+//! Resolves the names of a statement, gives each expression its type, and builds its [tree](crate::tree).
 //!
 //! Every table gets an alias and every column is qualified, so SQLite's own rules for names never apply. An
-//! alias depends only on the depth of its query and its place there. Equal expressions thus have equal SQL,
+//! alias depends only on the depth of its query and its place there. Equal expressions thus have equal trees,
 //! which is how GROUP BY and DISTINCT recognize them.
 //!
-//! The files here have PostgreSQL's rules. Where MySQL's differ, they call `mysql`.
+//! The files here have the rules of standard SQL as PostgreSQL reads them, and ask the
+//! [dialect](crate::dialect) for all others.
 
-mod aggregate;
-mod call;
-mod coerce;
-mod compare;
-mod expr;
+pub(crate) mod aggregate;
+pub(crate) mod compare;
+pub(crate) mod expr;
 mod from;
-mod labels;
-mod mysql;
-mod overload;
-mod query;
-mod scope;
-mod select;
-mod session;
+pub(crate) mod overload;
+pub(crate) mod query;
+pub(crate) mod scope;
+pub(crate) mod select;
 mod subquery;
-mod write;
+pub(crate) mod write;
 
 pub(crate) use compare::key;
 pub(crate) use from::table_columns;
-pub(crate) use mysql::label_of;
+
 #[cfg(test)]
 pub(crate) use overload::signatures;
 pub(crate) use query::Rows;
@@ -33,7 +29,10 @@ pub(crate) use scope::Field;
 use crate::mysql::Modes;
 use crate::schema::Schema;
 use crate::sql::literal;
+use crate::tree::{Node, Volatility};
+use crate::tree::{Part, Sql, sql};
 use crate::{Argument, Dialect, Effect, Plan, reader};
+use orion_sql_types::cast::Context;
 use orion_sql_types::{Base, Error, Result, Type, Value, Zone, cast, raw};
 use scope::Scope;
 
@@ -50,12 +49,13 @@ const FRAME_BYTES: usize = 192 << 10;
 #[derive(Clone, Debug)]
 pub(crate) struct Typed {
     /// It computes the working form, and needs no parentheses around it.
-    pub sql: String,
+    pub sql: Sql,
     pub ty: Type,
     pub origin: Origin,
-    /// For a `numeric`, the same value as an integer or a float. Only this form can use an index. For an
-    /// `enum`, the number by which it sorts.
-    pub stored: Option<String>,
+    /// For a `numeric`, the same value as an integer or a float. Only this form can use an index.
+    pub stored: Option<Sql>,
+    /// The values of an `enum` in their order.
+    pub members: Option<std::rc::Rc<[String]>>,
     pub is_never_null: bool,
     /// The members of a record.
     pub fields: Vec<Field>,
@@ -70,20 +70,19 @@ pub(crate) enum Origin {
 }
 
 impl Typed {
-    pub fn new(sql: String, ty: Type) -> Typed {
-        // Every part of the analysis makes expressions.
-        orion_heap::checkpoint(64 + sql.len() / 8);
+    pub fn new(sql: Sql, ty: Type) -> Typed {
         Typed {
             sql,
             ty,
             origin: Origin::Computed,
             stored: None,
+            members: None,
             is_never_null: false,
             fields: Vec::new(),
         }
     }
 
-    pub fn boolean(sql: String) -> Typed {
+    pub fn boolean(sql: Sql) -> Typed {
         Typed::new(sql, Base::Bool.ty())
     }
 
@@ -94,11 +93,10 @@ impl Typed {
             _ => cast::exactly_stored(raw(&value)),
         };
         Typed {
-            stored: stored.as_ref().map(literal),
+            stored: stored.map(|stored| literal(&stored).sql()),
             is_never_null: value != Value::Null,
-            sql: literal(&value),
-            origin: Origin::Constant(value),
-            ..Typed::new(String::new(), ty)
+            origin: Origin::Constant(value.clone()),
+            ..Typed::new(literal(&value).sql(), ty)
         }
     }
 
@@ -117,9 +115,9 @@ impl Typed {
 
     /// The SQL of a record is a row value, which SQLite can compare.
     pub fn record(fields: Vec<Field>) -> Typed {
-        let sql = format!(
+        let sql = sql!(
             "({})",
-            crate::sql::list(fields.iter().map(|field| &field.value.sql))
+            crate::tree::list(fields.iter().map(|field| &field.value.sql))
         );
         Typed {
             fields,
@@ -135,18 +133,19 @@ impl Typed {
     }
 
     /// The SQL with the collation of its type. SQLite would otherwise take a collation from any operand.
-    pub fn collated(&self) -> String {
+    pub fn collated(&self) -> Sql {
         match self.ty.collation() {
-            Some(collation) => format!("{} COLLATE {collation}", self.sql),
-            None if self.sql.contains(" COLLATE ") => format!("{} COLLATE BINARY", self.sql),
+            Some(collation) => self.sql.collate(collation),
+            None if self.sql.facts().has_collation => self.sql.collate("BINARY"),
             None => self.sql.clone(),
         }
     }
 }
 
-/// Whether SQL may give another value each time. A string with this word is taken for that too.
-fn is_volatile(sql: &str) -> bool {
-    sql.contains("random")
+impl Part for Typed {
+    fn sql(&self) -> Sql {
+        self.sql.clone()
+    }
 }
 
 /// Where the SQL goes.
@@ -158,10 +157,10 @@ pub(crate) enum Destination {
 }
 
 pub(crate) struct Analyzer<'a> {
-    schema: &'a Schema,
-    zone: &'a Zone,
-    destination: Destination,
-    dialect: Dialect,
+    pub schema: &'a Schema,
+    pub zone: &'a Zone,
+    pub destination: Destination,
+    pub dialect: Dialect,
     /// In MySQL's dialect, the text of the statement and the connection's modes.
     pub source: &'a str,
     pub modes: Modes,
@@ -169,19 +168,19 @@ pub(crate) struct Analyzer<'a> {
     pub later_rows: &'a [&'a str],
     /// What is known of the statement so far.
     pub plan: Plan,
-    parameters: Vec<Option<Type>>,
+    pub parameters: Vec<Option<Type>>,
     /// Whether the SQL depends on the time zone.
     pub uses_zone: bool,
     /// The queries that are being analyzed, from the outermost.
-    scopes: Vec<Scope>,
+    pub scopes: Vec<Scope>,
     /// The common table expressions that are visible.
     shared: Vec<query::Shared>,
     /// The catalog's relations that the statement uses. They become its first common table expressions.
-    catalog: Vec<(query::Shared, String)>,
+    catalog: Vec<(query::Shared, Sql)>,
     /// The arguments of the function whose definition is being expanded.
-    expansion: Option<call::Expansion>,
+    pub expansion: Option<crate::postgres::call::Expansion>,
     names: usize,
-    depth: usize,
+    pub depth: usize,
 }
 
 impl<'a> Analyzer<'a> {
@@ -224,12 +223,12 @@ impl<'a> Analyzer<'a> {
         }
     }
 
-    fn is_mysql(&self) -> bool {
-        self.dialect == Dialect::Mysql
+    pub fn rules(&self) -> &'static crate::dialect::Rules {
+        self.dialect.rules()
     }
 
     /// Runs one level of the recursion.
-    fn deeper<T>(&mut self, work: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+    pub fn deeper<T>(&mut self, work: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         if self.depth == DEPTH_MAX {
             return Err(reader::too_complex("is nested too deeply"));
         }
@@ -241,10 +240,12 @@ impl<'a> Analyzer<'a> {
     }
 
     /// Returns the SQL of an argument that the front end supplies.
-    fn argument(&mut self, argument: Argument) -> Result<String> {
+    pub fn argument(&mut self, argument: Argument) -> Result<Sql> {
         if self.destination == Destination::Schema {
             return match argument {
-                Argument::TransactionTime | Argument::StatementTime => Ok(CLOCK.to_owned()),
+                Argument::TransactionTime | Argument::StatementTime => {
+                    Ok(CLOCK.sql().at_least(Volatility::Stable))
+                }
                 _ => Err(Error::unsupported(
                     "a use of the catalog or the connection in a view, default, check or index",
                 )),
@@ -256,7 +257,20 @@ impl<'a> Analyzer<'a> {
             .position(|known| *known == argument)
             .unwrap_or(arguments.len());
         arguments.extend((index == arguments.len()).then_some(argument));
-        Ok(format!("?{}", self.parameters.len() + index + 1))
+        Ok(Sql::of(Node::Parameter(self.parameters.len() + index)))
+    }
+
+    pub fn coerce(&mut self, value: Typed, to: Type, context: Context) -> Result<Typed> {
+        self.dialect.convert(self, value, to, context)
+    }
+
+    /// Converts values to their common type.
+    pub fn unify(&mut self, values: Vec<Typed>, construct: &str) -> Result<Vec<Typed>> {
+        self.dialect.unify(self, values, construct)
+    }
+
+    pub fn as_boolean(&mut self, value: Typed, construct: &str) -> Result<Typed> {
+        self.dialect.truth(self, value, construct)
     }
 
     pub fn note_effect(&mut self, effect: Effect) {

@@ -1,7 +1,7 @@
 //! The functions and operators, and the choice among those of one name by the rules in chapter 10 of
 //! PostgreSQL's manual.
 
-use super::coerce::common_type;
+use crate::postgres::coerce::common_type;
 use orion_sql_types::cast::{self, Context};
 use orion_sql_types::signature::{self, Pattern, Signature};
 use orion_sql_types::{Base, Category, Error, Result, Type, functions, state};
@@ -10,7 +10,7 @@ use std::sync::LazyLock;
 
 /// What the body of a definition is. `functions.txt` describes each kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     /// A function of `orion-sql-types`, which has no body here.
     Runtime,
     Sqlite,
@@ -23,15 +23,17 @@ pub(super) enum Kind {
     Refused,
 }
 
-pub(super) struct Definition {
+pub(crate) struct Definition {
     pub signature: Signature,
     pub kind: Kind,
+    pub is_volatile: bool,
     pub body: String,
 }
 
-pub(super) static DEFINITIONS: LazyLock<BTreeMap<String, Vec<Definition>>> = LazyLock::new(|| {
+pub(crate) static DEFINITIONS: LazyLock<BTreeMap<String, Vec<Definition>>> = LazyLock::new(|| {
     let kinds = [
         ("sqlite", Kind::Sqlite),
+        ("volatile", Kind::Sqlite),
         ("macro", Kind::Macro),
         ("aggregate", Kind::Aggregate),
         ("summary", Kind::Summary),
@@ -41,13 +43,13 @@ pub(super) static DEFINITIONS: LazyLock<BTreeMap<String, Vec<Definition>>> = Laz
         ("refused", Kind::Refused),
     ];
     let mut all: Vec<_> = functions::signatures()
-        .map(|it| (it.clone(), Kind::Runtime, String::new()))
+        .map(|it| (it.clone(), Kind::Runtime, false, String::new()))
         .collect();
     let text = [
-        include_str!("functions.txt"),
-        include_str!("extensions.txt"),
-        include_str!("mysql/functions.txt"),
-        include_str!("../catalog/functions.txt"),
+        include_str!("../postgres/functions.txt"),
+        include_str!("../postgres/extensions.txt"),
+        include_str!("../mysql/analyze/functions.txt"),
+        include_str!("../postgres/catalog/functions.txt"),
     ]
     .concat()
     .replace("\n  ", " ");
@@ -64,17 +66,18 @@ pub(super) static DEFINITIONS: LazyLock<BTreeMap<String, Vec<Definition>>> = Laz
         all.extend(
             signature::expand(signature, body)
                 .into_iter()
-                .map(|(signature, body)| (signature, *kind, body)),
+                .map(|(signature, body)| (signature, *kind, word == "volatile", body)),
         );
     }
     let mut definitions = BTreeMap::<_, Vec<_>>::new();
-    for (signature, kind, body) in all {
+    for (signature, kind, is_volatile, body) in all {
         definitions
             .entry(signature.name.clone())
             .or_default()
             .push(Definition {
                 signature,
                 kind,
+                is_volatile,
                 body,
             });
     }
@@ -82,7 +85,7 @@ pub(super) static DEFINITIONS: LazyLock<BTreeMap<String, Vec<Definition>>> = Laz
 });
 
 /// A definition with the types that it has for one call.
-pub(super) struct Choice {
+pub(crate) struct Choice {
     pub definition: &'static Definition,
     pub parameters: Vec<Type>,
     pub result: Type,
@@ -152,7 +155,7 @@ fn keep_best(choices: &mut Vec<Choice>, score: &dyn Fn(&Choice) -> usize) {
     choices.retain(|choice| Some(score(choice)) == best);
 }
 
-pub(super) fn choose(name: &str, types: &[Type]) -> Result<Choice> {
+pub(crate) fn choose(name: &str, types: &[Type]) -> Result<Choice> {
     let is_operator = !name.starts_with(|it: char| it.is_alphabetic() || it == '_');
     let described = || match &types.iter().map(|ty| ty.plain().sql_name()).collect::<Vec<_>>()[..] {
         [left, right] if is_operator => format!("the operator {left} {name} {right}"),
@@ -164,7 +167,7 @@ pub(super) fn choose(name: &str, types: &[Type]) -> Result<Choice> {
     };
     let Some(definitions) = DEFINITIONS.get(name) else {
         return Err(Error::unsupported(
-            match super::session::signature(name, types.len()) {
+            match crate::postgres::session::signature(name, types.len()) {
                 Some(_) => format!("{name}() other than as a whole item of a SELECT without FROM"),
                 None => described(),
             },

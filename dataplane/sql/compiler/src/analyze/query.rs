@@ -1,13 +1,14 @@
 //! A query: its common table expressions, set operations, VALUES and limits.
 
-use super::coerce::common_type;
+use crate::tree::{Part, Sql, sql};
+
 use super::compare::{check_ordered, sort_term};
-use super::{Analyzer, Field, Typed, is_volatile};
+use super::{Analyzer, Field, Typed};
 use crate::reader::{given_name, name_of, unsupported};
-use crate::sql::{list, unless};
+use crate::tree::{list, unless};
 use crate::{Column, Dialect, Effect};
 use orion_sql_types::cast::Context;
-use orion_sql_types::mysql::Name;
+
 use orion_sql_types::{Base, Error, Result, Type, Value, state};
 use sqlparser::ast::{
     Cte, CteAsMaterialized, Expr, LimitClause, NonBlock, OrderByExpr, OrderByKind, Query, SetExpr,
@@ -18,20 +19,20 @@ use sqlparser::ast::{
 /// record takes one for each member.
 #[derive(Default)]
 pub(crate) struct Rows {
-    pub with: Vec<String>,
+    pub with: Vec<Sql>,
     pub is_distinct: bool,
     pub items: Vec<Field>,
     /// The clauses from FROM to ORDER BY.
-    pub rest: String,
+    pub rest: Sql,
     pub is_ordered: bool,
-    pub limit: String,
+    pub limit: Sql,
     /// Whether it cannot have more than one row.
     pub is_single: bool,
 }
 
 /// A common table expression.
 #[derive(Clone)]
-pub(super) struct Shared {
+pub(crate) struct Shared {
     pub name: String,
     pub sql_name: String,
     pub columns: Vec<Field>,
@@ -39,7 +40,7 @@ pub(super) struct Shared {
 }
 
 /// The values that are columns in SQL.
-pub(super) fn leaves(fields: &[Field]) -> Vec<&Typed> {
+pub(crate) fn leaves(fields: &[Field]) -> Vec<&Typed> {
     fields
         .iter()
         .flat_map(|it| {
@@ -53,7 +54,7 @@ pub(super) fn leaves(fields: &[Field]) -> Vec<&Typed> {
 }
 
 /// Gives each of the [`leaves`] a new value, by its number from 1.
-pub(super) fn rebuild(
+pub(crate) fn rebuild(
     fields: &[Field],
     count: &mut usize,
     leaf: &mut dyn FnMut(usize, &Typed) -> Typed,
@@ -76,22 +77,17 @@ pub(super) fn rebuild(
     fields.iter().map(field).collect()
 }
 
-/// The columns of a subquery as the query around it sees them.
-pub(super) fn columns_of(fields: &[Field], alias: &str) -> Vec<Field> {
+/// The columns of a subquery as the query at `depth` sees them.
+pub(crate) fn columns_of(fields: &[Field], alias: &str, depth: usize) -> Vec<Field> {
     rebuild(fields, &mut 0, &mut |number, value| Typed {
         is_never_null: value.is_never_null,
-        // An `enum` keeps its order.
-        stored: (value
-            .stored
-            .as_ref()
-            .filter(|_| value.ty.traits.name == Some(Name::Enum)))
-        .map(|it| it.replacen(&value.sql, &format!("{alias}.c{number}"), 1)),
-        ..Typed::new(format!("{alias}.c{number}"), value.ty)
+        members: value.members.clone(),
+        ..Typed::new(Sql::column(format!("{alias}.c{number}"), depth), value.ty)
     })
 }
 
 /// Applies the names in `alias (a, b)`.
-pub(super) fn rename(columns: &mut [Field], alias: &TableAlias, dialect: Dialect) -> Result<()> {
+pub(crate) fn rename(columns: &mut [Field], alias: &TableAlias, dialect: Dialect) -> Result<()> {
     if alias.columns.len() > columns.len() || alias.columns.iter().any(|column| column.data_type.is_some()) {
         let message = format_args!(
             "\"{}\" has {} columns, which its list of names does not fit",
@@ -101,21 +97,21 @@ pub(super) fn rename(columns: &mut [Field], alias: &TableAlias, dialect: Dialect
         return Err(Error::new(state::INVALID_COLUMN_REFERENCE, message));
     }
     for (column, name) in columns.iter_mut().zip(&alias.columns) {
-        (column.name, column.ignores_case) = (given_name(&name.name, dialect), dialect == Dialect::Mysql);
+        (column.name, column.ignores_case) = (given_name(&name.name, dialect), dialect.rules().ignores_case);
     }
     Ok(())
 }
 
-pub(super) fn with_clause(with: &[String]) -> String {
+pub(crate) fn with_clause(with: &[Sql]) -> Sql {
     if with.is_empty() {
-        String::new()
+        Sql::default()
     } else {
-        format!("WITH {} ", list(with))
+        sql!("WITH {} ", list(with))
     }
 }
 
 impl Rows {
-    pub fn new(items: Vec<Field>, rest: String) -> Rows {
+    pub fn new(items: Vec<Field>, rest: Sql) -> Rows {
         Rows {
             items,
             rest,
@@ -123,30 +119,33 @@ impl Rows {
         }
     }
 
-    pub fn to_sql(&self) -> String {
+    pub fn to_sql(&self) -> Sql {
         let items = leaves(&self.items)
             .into_iter()
             .zip(1..)
-            .map(|(value, number)| format!("{} AS c{number}", value.collated()));
+            .map(|(value, number)| sql!("{} AS c{}", value.collated(), number));
         let items = if self.items.is_empty() {
-            "NULL".to_owned()
+            sql!("NULL")
         } else {
             list(items)
         };
         let distinct = if self.is_distinct { "DISTINCT " } else { "" };
-        format!(
-            "{}SELECT {distinct}{items}{}{}",
+        sql!(
+            "{}SELECT {}{}{}{}",
             with_clause(&self.with),
+            distinct,
+            items,
             self.rest,
             self.limit
         )
+        .noting(|facts| (facts.has_query, facts.has_count) = (true, false))
     }
 
     /// The SQL for FROM. SQLite would copy a volatile expression to each place that uses its column.
-    pub fn to_subquery(&self) -> String {
+    pub fn to_subquery(&self) -> Sql {
         let is_volatile =
-            self.limit.is_empty() && leaves(&self.items).iter().any(|value| is_volatile(&value.sql));
-        format!(
+            self.limit.is_empty() && leaves(&self.items).iter().any(|value| value.sql.is_volatile());
+        sql!(
             "({}{})",
             self.to_sql(),
             if is_volatile { " LIMIT -1 OFFSET 0" } else { "" }
@@ -158,8 +157,8 @@ impl Rows {
         Rows {
             is_single: self.is_single,
             ..Rows::new(
-                columns_of(&self.items, "_rows"),
-                format!(" FROM {} AS _rows", self.to_subquery()),
+                columns_of(&self.items, "_rows", 0),
+                sql!(" FROM {} AS _rows", self.to_subquery()),
             )
         }
     }
@@ -230,8 +229,8 @@ impl Analyzer<'_> {
                 let (left, right) = self.deeper(|this| Ok((this.body(left)?, this.body(right)?)))?;
                 let (sql, columns) = self.combine(left, *op, *set_quantifier, right)?;
                 Ok(Rows::new(
-                    columns_of(&columns, "_rows"),
-                    format!(" FROM ({sql}) AS _rows"),
+                    columns_of(&columns, "_rows", 0),
+                    sql!(" FROM ({}) AS _rows", sql),
                 ))
             }
             SetExpr::Table(_) => Err(Error::unsupported("TABLE as a query")),
@@ -246,7 +245,7 @@ impl Analyzer<'_> {
         operator: SetOperator,
         quantifier: SetQuantifier,
         right: Rows,
-    ) -> Result<(String, Vec<Field>)> {
+    ) -> Result<(Sql, Vec<Field>)> {
         let keyword = match (operator, quantifier) {
             (SetOperator::Union, SetQuantifier::All) => "UNION ALL".to_owned(),
             (
@@ -265,10 +264,7 @@ impl Analyzer<'_> {
             .items
             .iter()
             .zip(&right.items)
-            .map(|(a, b)| match self.dialect {
-                Dialect::Postgres => common_type(&[a.value.ty, b.value.ty], &keyword),
-                Dialect::Mysql => super::mysql::common_type(&[a.value.ty, b.value.ty]),
-            });
+            .map(|(a, b)| self.dialect.common_type(&[a.value.ty, b.value.ty], &keyword));
         let types = types.collect::<Result<Vec<_>>>()?;
         for ty in types
             .iter()
@@ -280,8 +276,8 @@ impl Analyzer<'_> {
         let mut columns = left.items.clone();
         columns
             .iter_mut()
-            .for_each(|column| column.value.is_never_null = false);
-        Ok((format!("{} {keyword} {}", left.to_sql(), right.to_sql()), columns))
+            .for_each(|column| (column.value.is_never_null, column.value.members) = (false, None));
+        Ok((sql!("{} {} {}", left.to_sql(), keyword, right.to_sql()), columns))
     }
 
     fn operand(&mut self, rows: Rows, types: &[Type]) -> Result<Rows> {
@@ -326,24 +322,28 @@ impl Analyzer<'_> {
             .into_iter()
             .map(|column| self.unify(column, "VALUES"))
             .collect::<Result<Vec<_>>>()?;
-        let rows = (0..count).map(|row| format!("({})", list(columns.iter().map(|column| &column[row].sql))));
+        let rows = (0..count).map(|row| sql!("({})", list(columns.iter().map(|column| &column[row].sql))));
         let item = |(column, number): (&Vec<Typed>, usize)| {
             // SQLite takes the collation of a column from the first row.
-            let collation = if column[0].sql.contains(" COLLATE ") {
+            let collation = if column[0].sql.facts().has_collation {
                 " COLLATE BINARY"
             } else {
                 ""
             };
             Field::new(
                 format!("column{number}"),
-                Typed::new(format!("(_values.column{number}{collation})"), column[0].ty),
+                Typed::new(
+                    sql!("(_values.column{}{})", number, collation)
+                        .noting(|facts| facts.has_collation = !collation.is_empty()),
+                    column[0].ty,
+                ),
             )
         };
         Ok(Rows {
             is_single: count == 1,
             ..Rows::new(
                 columns.iter().zip(1..).map(item).collect(),
-                format!(" FROM (VALUES {}) AS _values", list(rows)),
+                sql!(" FROM (VALUES {}) AS _values", list(rows)),
             )
         })
     }
@@ -357,7 +357,7 @@ impl Analyzer<'_> {
             let index = index.ok_or_else(|| unsupported("after a set operation, ORDER BY", &term.expr))?;
             terms.extend(sort_term(&rows.items[index].value, term, self.dialect)?);
         }
-        rows.rest += &format!(" ORDER BY {}", list(terms));
+        rows.rest += &sql!(" ORDER BY {}", list(terms));
         Ok(Rows {
             is_ordered: true,
             ..rows
@@ -365,7 +365,7 @@ impl Analyzer<'_> {
     }
 
     /// Returns the clause, and whether it allows one row at most.
-    fn limit(&mut self, query: &Query) -> Result<Option<(String, bool)>> {
+    fn limit(&mut self, query: &Query) -> Result<Option<(Sql, bool)>> {
         let (limit, offset) = match &query.limit_clause {
             None => (None, None),
             Some(LimitClause::LimitOffset {
@@ -384,44 +384,45 @@ impl Analyzer<'_> {
                 fetch
                     .quantity
                     .as_ref()
-                    .map_or(Ok("1".to_owned()), |it| self.count(it, "LIMIT", "-1"))?,
+                    .map_or(Ok("1".sql()), |it| self.count(it, "LIMIT", "-1"))?,
             ),
             None => limit.map(|limit| self.count(limit, "LIMIT", "-1")).transpose()?,
         };
         let offset = offset
             .map(|offset| self.count(offset, "OFFSET", "0"))
             .transpose()?;
-        let is_single = limit.as_deref() == Some("1");
+        let is_single = limit == Some("1".sql());
         Ok((limit.is_some() || offset.is_some()).then(|| {
             let offset = offset
-                .map(|offset| format!(" OFFSET {offset}"))
+                .map(|offset| sql!(" OFFSET {}", offset))
                 .unwrap_or_default();
             (
-                format!(" LIMIT {}{offset}", limit.as_deref().unwrap_or("-1")),
+                sql!(" LIMIT {}{}", limit.unwrap_or(sql!("-1")), offset),
                 is_single,
             )
         }))
     }
 
-    pub(super) fn count(&mut self, expr: &Expr, clause: &str, for_null: &str) -> Result<String> {
+    pub(crate) fn count(&mut self, expr: &Expr, clause: &str, for_null: &str) -> Result<Sql> {
         // MySQL's clients ask for all rows with the largest unsigned number.
-        if self.is_mysql() && expr.to_string().parse() == Ok(u64::MAX) {
-            return Ok(i64::MAX.to_string());
+        if self.rules().types_literals && expr.to_string().parse() == Ok(u64::MAX) {
+            return Ok(i64::MAX.sql());
         }
         let value = self.scoped(|this| this.expr(expr))?;
         let count = self.coerce(value, Base::Int8.ty(), Context::Assignment)?;
         let (sql, message) = (&count.sql, format!("{clause} must not be negative"));
         Ok(match count.value() {
             Some(Value::Integer(0..)) => count.sql,
-            _ => format!(
-                "coalesce({}, {for_null})",
-                unless(&format!("{sql} < 0"), state::INVALID_ROW_COUNT, &message, sql)
+            _ => sql!(
+                "coalesce({}, {})",
+                unless(&sql!("{} < 0", sql), state::INVALID_ROW_COUNT, &message, sql),
+                for_null
             ),
         })
     }
 
     /// Makes the expressions visible, and returns their definitions.
-    pub(super) fn with(&mut self, with: Option<&With>) -> Result<Vec<String>> {
+    pub(crate) fn with(&mut self, with: Option<&With>) -> Result<Vec<Sql>> {
         let is_recursive = with.is_some_and(|with| with.recursive);
         with.iter()
             .flat_map(|with| &with.cte_tables)
@@ -429,7 +430,7 @@ impl Analyzer<'_> {
             .collect()
     }
 
-    pub(super) fn new_shared(&mut self, name: String, columns: Vec<Field>) -> Shared {
+    pub(crate) fn new_shared(&mut self, name: String, columns: Vec<Field>) -> Shared {
         self.names += 1;
         let sql_name = format!("_with{}", self.names);
         Shared {
@@ -440,7 +441,7 @@ impl Analyzer<'_> {
         }
     }
 
-    fn share(&mut self, cte: &Cte, is_recursive: bool) -> Result<String> {
+    fn share(&mut self, cte: &Cte, is_recursive: bool) -> Result<Sql> {
         let query = &*cte.query;
         let is_bare = query.with.is_none()
             && query.order_by.is_none()
@@ -482,15 +483,17 @@ impl Analyzer<'_> {
             }
         };
         let is_materialized = rest.is_none()
-            && (is_volatile(&sql) || cte.materialized == Some(CteAsMaterialized::Materialized));
-        Ok(format!(
-            "{sql_name} AS {}({sql})",
-            if is_materialized { "MATERIALIZED " } else { "" }
+            && (sql.is_volatile() || cte.materialized == Some(CteAsMaterialized::Materialized));
+        Ok(sql!(
+            "{} AS {}({})",
+            sql_name,
+            if is_materialized { "MATERIALIZED " } else { "" },
+            sql
         ))
     }
 
     /// Returns the definitions of the catalog's relations that the statement uses, before those of `with`.
-    pub(super) fn all_shared(&mut self, with: Vec<String>) -> Vec<String> {
+    pub(crate) fn all_shared(&mut self, with: Vec<Sql>) -> Vec<Sql> {
         self.catalog
             .iter()
             .map(|(_, definition)| definition.clone())
@@ -499,12 +502,12 @@ impl Analyzer<'_> {
     }
 
     /// The WITH clause of a statement that has none of its own.
-    pub(crate) fn catalog_clause(&mut self) -> String {
+    pub(crate) fn catalog_clause(&mut self) -> Sql {
         with_clause(&self.all_shared(Vec::new()))
     }
 
     /// Makes `items` the result of the statement.
-    pub(super) fn output(&mut self, items: &mut [Field]) -> Result<()> {
+    pub(crate) fn output(&mut self, items: &mut [Field]) -> Result<()> {
         for item in items {
             item.value = self.convert_output(item.value.clone())?;
             self.plan.columns.push(Column {
@@ -524,11 +527,11 @@ impl Analyzer<'_> {
             return Err(Error::unsupported("a result without columns"));
         }
         self.output(&mut rows.items[hidden..])?;
-        Ok(self.statement_of(rows))
+        Ok(self.statement_of(rows).to_string())
     }
 
     /// Returns the SQL of a query that is not part of another.
-    pub(crate) fn statement_of(&mut self, mut rows: Rows) -> String {
+    pub(crate) fn statement_of(&mut self, mut rows: Rows) -> Sql {
         rows.with = self.all_shared(rows.with);
         rows.to_sql()
     }

@@ -2,7 +2,8 @@
 
 use super::{Analyzer, Typed};
 use crate::schema::{Column, Table};
-use crate::sql::{quoted, string};
+use crate::sql::quoted;
+use crate::tree::{Part, Sql};
 use orion_sql_types::{Base, Error, Result, state};
 use sqlparser::ast::WindowSpec;
 
@@ -34,27 +35,27 @@ impl Field {
 
 /// A table, a subquery or a function in FROM.
 #[derive(Clone, Default)]
-pub(super) struct Relation {
+pub(crate) struct Relation {
     pub name: String,
     pub columns: Vec<Field>,
     /// The name in SQLite of the table that it is.
     pub table: Option<String>,
-    /// The SQL of the table's rowid, by which a spatial search names its rows.
-    pub rowid: Option<String>,
+    /// The qualifier of the table's columns in SQL, with its dot. A view has none, as it has no rowid.
+    pub prefix: Option<String>,
     /// Set once an outer join can make it NULL: the SQL of a column that is NULL only then, if it has one.
-    pub witness: Option<Option<String>>,
+    pub witness: Option<Option<Sql>>,
     /// It is a function with one column, so its name stands for that value and not for a record.
     pub is_value: bool,
 }
 
 /// A use of a column outside of an aggregate and of a grouped expression.
-pub(super) struct Use {
+pub(crate) struct Use {
     pub name: String,
-    pub sql: String,
+    pub sql: Sql,
 }
 
 #[derive(Default)]
-pub(super) struct Scope {
+pub(crate) struct Scope {
     pub relations: Vec<Relation>,
     /// The columns that need no qualifier, in the order of `*`.
     pub columns: Vec<Field>,
@@ -62,7 +63,7 @@ pub(super) struct Scope {
     pub hidden: (usize, usize),
     pub aliases: usize,
     /// The SQL of the expressions in GROUP BY.
-    pub groups: Vec<String>,
+    pub groups: Vec<Sql>,
     pub uses: Vec<Use>,
     /// Whether the clause that is being analyzed may have aggregates, and window or set-returning functions.
     pub allows_aggregates: bool,
@@ -71,7 +72,7 @@ pub(super) struct Scope {
     pub windows: usize,
     pub named_windows: Vec<(String, WindowSpec)>,
     /// The arrays of the set-returning functions in the result list.
-    pub sets: Vec<String>,
+    pub sets: Vec<Sql>,
     /// In MySQL's dialect, the text of each item of the result list.
     pub labels: Vec<String>,
     /// In MySQL's dialect, the result list, once HAVING and ORDER BY may use its names.
@@ -109,7 +110,7 @@ impl Scope {
     }
 }
 
-pub(super) fn only<'f>(fields: &'f [Field], name: &str) -> Result<Option<&'f Field>> {
+pub(crate) fn only<'f>(fields: &'f [Field], name: &str) -> Result<Option<&'f Field>> {
     let mut found = fields.iter().filter(|field| field.is_named(name));
     match (found.next(), found.next()) {
         (Some(_), Some(_)) => Err(Error::new(
@@ -121,14 +122,14 @@ pub(super) fn only<'f>(fields: &'f [Field], name: &str) -> Result<Option<&'f Fie
 }
 
 impl Analyzer<'_> {
-    pub(super) fn scope(&mut self) -> &mut Scope {
+    pub(crate) fn scope(&mut self) -> &mut Scope {
         self.scopes
             .last_mut()
             .expect("the statement's scope is never removed")
     }
 
     /// Runs `work` in the scope of a new query.
-    pub(super) fn scoped<T>(&mut self, work: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+    pub(crate) fn scoped<T>(&mut self, work: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         self.scopes.push(Scope::default());
         let result = work(self);
         self.scopes.pop();
@@ -136,7 +137,7 @@ impl Analyzer<'_> {
     }
 
     /// Runs `work` with the first relations and columns of the current query hidden.
-    pub(super) fn hiding<T>(
+    pub(crate) fn hiding<T>(
         &mut self,
         hidden: (usize, usize),
         work: impl FnOnce(&mut Self) -> Result<T>,
@@ -147,7 +148,7 @@ impl Analyzer<'_> {
         result
     }
 
-    pub(super) fn new_alias(&mut self) -> String {
+    pub(crate) fn new_alias(&mut self) -> String {
         self.scope().aliases += 1;
         // A conversion may expand a function around a value whose own query has ended, at the same depth.
         let prefix = if self.expansion.is_some() { "_in" } else { "" };
@@ -155,24 +156,19 @@ impl Analyzer<'_> {
     }
 
     /// Resolves `column`, `table.column` or `schema.table.column`, or a table's name as its whole row.
-    pub(super) fn column(&mut self, path: &[String]) -> Result<Typed> {
-        let missing = || {
-            Error::new(
-                state::UNDEFINED_COLUMN,
-                format_args!("column \"{}\" does not exist", path.join(".")),
-            )
-        };
+    pub(crate) fn column(&mut self, path: &[String]) -> Result<Typed> {
+        let missing = || no_column(path);
         let Some((name, qualifier)) = path.split_last() else {
             return Err(missing());
         };
-        for scope in self.scopes.iter_mut().rev() {
+        for (index, scope) in self.scopes.iter_mut().enumerate().rev() {
             let rowid;
             let found = match qualifier.last().map(|table| scope.relation(table)) {
                 None => only(&scope.columns[scope.hidden.1..], name)?,
                 Some(Some(relation)) => {
-                    let sql = relation.rowid.clone().filter(|_| name == "rowid");
-                    rowid =
-                        sql.map(|sql| Field::new("rowid", Typed::new(sql, orion_sql_types::Base::Int8.ty())));
+                    let prefix = relation.prefix.as_ref().filter(|_| name == "rowid");
+                    let sql = prefix.map(|prefix| Sql::column(format!("{prefix}rowid"), index + 1));
+                    rowid = sql.map(|sql| Field::new("rowid", Typed::new(sql, Base::Int8.ty())));
                     Some(
                         only(&relation.columns, name)?
                             .or(rowid.as_ref())
@@ -186,9 +182,8 @@ impl Analyzer<'_> {
             }
         }
         match qualifier.last() {
-            Some(_) if self.is_mysql() => Err(missing()),
-            Some(table) => Err(no_relation(table)),
-            None if self.is_mysql() => Err(missing()),
+            Some(_) => Err(self.dialect.no_relation(path)),
+            None if self.rules().types_literals => Err(missing()),
             None => {
                 let relation = self.scopes.iter().rev().find_map(|scope| scope.relation(name));
                 let is_value = relation.is_some_and(|it| it.is_value);
@@ -199,7 +194,7 @@ impl Analyzer<'_> {
     }
 
     /// The record of a relation's columns. Its `stored` is what is NULL if the whole row is.
-    pub(super) fn whole_row(&mut self, name: &str) -> Result<Typed> {
+    pub(crate) fn whole_row(&mut self, name: &str) -> Result<Typed> {
         let found = self
             .scopes
             .iter_mut()
@@ -224,13 +219,13 @@ impl Analyzer<'_> {
     }
 
     /// `prefix` is the qualifier of the columns in SQL, with its dot.
-    pub(super) fn relation_of(&self, table: &Table, columns: &[Column], prefix: &str) -> Relation {
+    pub(crate) fn relation_of(&self, table: &Table, columns: &[Column], prefix: &str) -> Relation {
         let field = |column: &Column| Field {
             name: column.name.clone(),
             value: read_column(
                 column,
                 table.view.is_some(),
-                format!("{prefix}{}", quoted(&column.name)),
+                Sql::column(format!("{prefix}{}", quoted(&column.name)), self.scopes.len()),
             ),
             ignores_case: !column.heeds_case,
             table: String::new(),
@@ -239,7 +234,7 @@ impl Analyzer<'_> {
             name: self.schema.split(&table.name).1.to_owned(),
             columns: columns.iter().map(field).collect(),
             table: Some(table.name.clone()),
-            rowid: table.view.is_none().then(|| format!("{prefix}rowid")),
+            prefix: table.view.is_none().then(|| prefix.to_owned()),
             witness: None,
             is_value: false,
         }
@@ -250,19 +245,15 @@ impl Analyzer<'_> {
 ///
 /// Other clients write times in many forms. Only our own columns have a check that keeps them to one, so only
 /// these are compared as they are stored, and can use an index.
-pub(super) fn read_column(column: &Column, is_of_view: bool, sql: String) -> Typed {
+pub(crate) fn read_column(column: &Column, is_of_view: bool, sql: Sql) -> Typed {
     let ty = column.ty;
-    let loaded = format!("pg('_load {ty} {ty}', {sql})");
+    let loaded = crate::tree::call(&format!("_load {ty} {ty}"), [&sql]);
     let typed = match ty.scalar() {
         _ if column.is_own && is_of_view => Typed::new(sql, ty),
-        _ if !column.extras.members.is_empty() => {
-            let members = column.extras.members.iter().zip(1..);
-            let branches = members.map(|(member, number)| format!(" WHEN {} THEN {number}", string(member)));
-            Typed {
-                stored: Some(format!("(CASE {sql}{} END)", String::from_iter(branches))),
-                ..Typed::new(sql, ty)
-            }
-        }
+        _ if !column.extras.members.is_empty() => Typed {
+            members: Some(column.extras.members.as_slice().into()),
+            ..Typed::new(sql, ty)
+        },
         Some(Base::Numeric) => Typed {
             stored: Some(sql),
             ..Typed::new(loaded, ty)
@@ -278,7 +269,14 @@ pub(super) fn read_column(column: &Column, is_of_view: bool, sql: String) -> Typ
     }
 }
 
-fn no_relation(name: &str) -> Error {
+pub(crate) fn no_column(path: &[String]) -> Error {
+    Error::new(
+        state::UNDEFINED_COLUMN,
+        format_args!("column \"{}\" does not exist", path.join(".")),
+    )
+}
+
+pub(crate) fn no_relation(name: &str) -> Error {
     Error::new(
         state::UNDEFINED_TABLE,
         format_args!("missing FROM-clause entry for table \"{name}\""),

@@ -1,13 +1,15 @@
 //! A SELECT from its result list to its ORDER BY.
 
-use super::call::zipped;
 use super::compare::{check_ordered, key, sort_term};
-use super::labels::label;
+use crate::dialect::Item;
+use crate::postgres::call::zipped;
+use crate::tree::{Part, Sql, sql};
+
 use super::query::leaves;
 use super::{Analyzer, Field, Rows, Typed, scope};
 use crate::Dialect;
 use crate::reader::{given_name, name_of, parts_of, unsupported};
-use crate::sql::list;
+use crate::tree::list;
 use orion_sql_types::{Base, Error, Result, state};
 use sqlparser::ast::{
     self, Distinct, Expr, GroupByExpr, NamedWindowExpr, OrderByExpr, Select, SelectItem,
@@ -16,7 +18,7 @@ use sqlparser::ast::{
 use std::ops::Range;
 
 /// The item of the result list that a term of ORDER BY or GROUP BY names by its number or its name.
-pub(super) fn named_item(items: &[Field], expr: &Expr, clause: &str) -> Result<Option<usize>> {
+pub(crate) fn named_item(items: &[Field], expr: &Expr, clause: &str) -> Result<Option<usize>> {
     match expr {
         Expr::Nested(inner) => named_item(items, inner, clause),
         Expr::Identifier(name) => {
@@ -68,10 +70,10 @@ fn check_clauses(select: &Select) -> Result<()> {
 
 impl Analyzer<'_> {
     /// Analyzes a SELECT in the current scope, which must be new.
-    pub(super) fn select(&mut self, select: &Select, order: &[OrderByExpr]) -> Result<Rows> {
+    pub(crate) fn select(&mut self, select: &Select, order: &[OrderByExpr]) -> Result<Rows> {
         check_clauses(select)?;
         let mut from = self.from(&select.from)?;
-        self.mysql_labels(select);
+        self.dialect.begin_select(self, select);
         let mut filter = select
             .selection
             .as_ref()
@@ -93,7 +95,7 @@ impl Analyzer<'_> {
 
         (self.scope().allows_aggregates, self.scope().allows_windows) = (true, true);
         let mut items = self.items(&select.projection, select.from.is_empty())?;
-        if self.is_mysql() && (select.having.is_some() || !order.is_empty()) {
+        if self.rules().sees_result_list && (select.having.is_some() || !order.is_empty()) {
             self.scope().items = items.clone();
         }
         self.scope().allows_windows = false;
@@ -115,15 +117,15 @@ impl Analyzer<'_> {
             _ => Vec::new(),
         };
         // In MySQL, HAVING alone does not make one group of all rows.
-        if self.is_mysql() && groups.is_empty() && self.scope().aggregates == 0 {
+        if self.rules().sees_result_list && groups.is_empty() && self.scope().aggregates == 0 {
             filter = [filter, having.take()]
                 .into_iter()
                 .flatten()
-                .reduce(|a, b| format!("{a} AND {b}"));
+                .reduce(|a, b| sql!("{} AND {}", a, b));
         }
         let is_grouped = !groups.is_empty() || having.is_some() || self.scope().aggregates > 0;
-        if is_grouped && self.is_mysql() && !self.scope().uses.is_empty() {
-            self.mysql_determine(select);
+        if is_grouped && !self.scope().uses.is_empty() {
+            self.dialect.complete_groups(self, select);
         }
         if is_grouped {
             self.check_grouped()?;
@@ -135,7 +137,7 @@ impl Analyzer<'_> {
                     "a set-returning function in the result list of a query with aggregates or windows",
                 ));
             }
-            from += &format!(
+            from += &sql!(
                 "{}{} AS {}",
                 if from.is_empty() { "" } else { " CROSS JOIN " },
                 zipped(&sets),
@@ -148,7 +150,7 @@ impl Analyzer<'_> {
         groups
             .iter_mut()
             .filter(|group| group.value().is_some())
-            .for_each(|group| *group = Typed::boolean("NULL".to_owned()));
+            .for_each(|group| *group = Typed::boolean(sql!("NULL")));
         let groups = groups.iter().map(key).collect::<Result<Vec<_>>>()?;
         let clauses = [
             (" FROM ", Some(from)),
@@ -158,10 +160,10 @@ impl Analyzer<'_> {
         ];
         let clauses = clauses
             .into_iter()
-            .filter_map(|(keyword, sql)| Some(keyword.to_owned() + &sql.filter(|it| !it.is_empty())?));
+            .filter_map(|(keyword, sql)| Some(sql!("{}{}", keyword, sql.filter(|sql| !sql.is_empty())?)));
         let mut rows = Rows {
             is_single,
-            ..Rows::new(items, clauses.collect())
+            ..Rows::new(items, Sql::joined("", clauses))
         };
         if is_grouped && groups.is_empty() {
             // One row needs no order. SQLite makes it only for an aggregate in the result list, which the
@@ -169,11 +171,11 @@ impl Analyzer<'_> {
             let count = rows.items.len();
             if leaves(&rows.items)
                 .iter()
-                .all(|value| !value.sql.contains("count("))
+                .all(|value| !value.sql.facts().has_count)
             {
                 rows = self.settle_rows(rows)?;
                 rows.items
-                    .push(Field::new("", Typed::new("count(*)".to_owned(), Base::Int8.ty())));
+                    .push(Field::new("", Typed::new(sql!("count(*)"), Base::Int8.ty())));
                 rows = rows.wrapped();
                 rows.items.truncate(count);
             }
@@ -216,7 +218,8 @@ impl Analyzer<'_> {
 
     /// The value of a term that may name an item of the result list.
     fn term(&mut self, items: &mut [Field], expr: &Expr, clause: &str) -> Result<Typed> {
-        let is_null = self.is_mysql() && matches!(expr, Expr::Value(it) if it.value == ast::Value::Null);
+        let is_null =
+            self.rules().sees_result_list && matches!(expr, Expr::Value(it) if it.value == ast::Value::Null);
         let Some(index) = (if is_null {
             None
         } else {
@@ -230,7 +233,7 @@ impl Analyzer<'_> {
     }
 
     /// Analyzes a result list.
-    pub(super) fn items(&mut self, projection: &[SelectItem], has_no_tables: bool) -> Result<Vec<Field>> {
+    pub(crate) fn items(&mut self, projection: &[SelectItem], has_no_tables: bool) -> Result<Vec<Field>> {
         let mut items = Vec::new();
         for (index, item) in projection.iter().enumerate() {
             let (expr, name) = match item {
@@ -260,18 +263,17 @@ impl Analyzer<'_> {
                 other => return Err(unsupported("the item", other)),
             };
             let uses = self.scope().uses.len();
-            let value = match has_no_tables && !self.is_mysql() {
-                true => self.session_call(expr, &mut items)?,
-                false => None,
+            let item = Item {
+                index,
+                expr,
+                alias: name,
+                has_no_tables,
             };
-            let value = value.map_or_else(|| self.expr(expr), Ok)?;
-            if value.value().is_some() {
+            let field = self.dialect.item(self, item, &mut items)?;
+            if field.value.value().is_some() {
                 self.scope().uses.truncate(uses);
             }
-            items.push(match self.dialect {
-                Dialect::Postgres => Field::new(name.unwrap_or_else(|| label(expr)), value),
-                Dialect::Mysql => self.mysql_item(index, expr, name, value),
-            });
+            items.push(field);
         }
         Ok(items)
     }
@@ -291,7 +293,7 @@ impl Analyzer<'_> {
                     .is_some_and(|(_, key)| key.iter().all(|name| is_position_grouped(table.position(name))))
             })
         });
-        let determined: Vec<&String> = determined
+        let determined: Vec<&Sql> = determined
             .flat_map(|it| &it.columns)
             .map(|column| &column.value.sql)
             .collect();
@@ -370,18 +372,18 @@ impl Analyzer<'_> {
             self.dialect,
         )?
         .rest;
-        let number = format!("row_number() OVER (PARTITION BY {}{within})", list(partition));
+        let number = sql!("row_number() OVER (PARTITION BY {}{})", list(partition), within);
         rows.items
             .push(Field::new("", Typed::new(number, Base::Int8.ty())));
         let mut rows = rows.wrapped();
-        rows.rest += &format!(" WHERE _rows.c{} = 1", leaves(&rows.items).len());
+        rows.rest += &sql!(" WHERE _rows.c{} = 1", leaves(&rows.items).len());
         let sorts = values(&rows, count..count + sort_count);
         rows.items.truncate(count);
         ordered(rows, &sorts, order, self.dialect)
     }
 }
 
-pub(super) fn ordered(
+pub(crate) fn ordered(
     mut rows: Rows,
     sorts: &[Typed],
     order: &[OrderByExpr],
@@ -393,7 +395,7 @@ pub(super) fn ordered(
         .filter_map(|(value, term)| sort_term(value, term, dialect).transpose());
     let terms = terms.collect::<Result<Vec<_>>>()?;
     if !terms.is_empty() {
-        rows.rest += &format!(" ORDER BY {}", list(terms));
+        rows.rest += &sql!(" ORDER BY {}", list(terms));
         rows.is_ordered = true;
     }
     Ok(rows)

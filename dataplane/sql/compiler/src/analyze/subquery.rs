@@ -1,10 +1,11 @@
 //! Subqueries in expressions, and the comparisons with ANY and ALL.
 
-use super::coerce::nearest;
 use super::compare::{comparison_type, pairs};
 use super::expr::{array_of, not};
 use super::{Analyzer, Field, Rows, Typed};
-use crate::sql::{list, unless};
+use crate::postgres::coerce::nearest;
+use crate::tree::{Part, sql};
+use crate::tree::{list, unless};
 use orion_sql_types::cast::Context;
 use orion_sql_types::{Base, Error, Result, state};
 use sqlparser::ast::{Expr, Query};
@@ -26,31 +27,31 @@ impl Analyzer<'_> {
     }
 
     /// SQLite would take the first of several rows.
-    pub(super) fn scalar_subquery(&mut self, query: &Query) -> Result<Typed> {
+    pub(crate) fn scalar_subquery(&mut self, query: &Query) -> Result<Typed> {
         let rows = self.one_column(query)?;
         let (sql, ty) = (rows.to_sql(), rows.items[0].value.ty);
         if rows.is_single || self.expansion.is_some() {
-            return Ok(Typed::new(format!("({sql})"), ty));
+            return Ok(Typed::new(sql!("({})", sql), ty));
         }
         let message = "more than one row returned by a subquery used as an expression";
         let only = unless("count(*) > 1", state::CARDINALITY_VIOLATION, message, "min(c1)");
         Ok(Typed::new(
-            format!("(SELECT {only} FROM (SELECT c1 FROM ({sql}) LIMIT 2))"),
+            sql!("(SELECT {} FROM (SELECT c1 FROM ({}) LIMIT 2))", only, sql),
             ty,
         ))
     }
 
-    pub(super) fn array_subquery(&mut self, query: &Query) -> Result<Typed> {
+    pub(crate) fn array_subquery(&mut self, query: &Query) -> Result<Typed> {
         let rows = self.one_column(query)?;
         let ty = rows.items[0].value.ty;
-        let element = self.element_sql(&Typed::new("c1".to_owned(), ty));
+        let element = self.element_sql(&Typed::new(sql!("c1"), ty));
         Ok(Typed::new(
-            format!("(SELECT json_group_array({element}) FROM ({}))", rows.to_sql()),
+            sql!("(SELECT json_group_array({}) FROM ({}))", element, rows.to_sql()),
             array_of(ty)?,
         ))
     }
 
-    pub(super) fn in_rows(&mut self, left: Typed, rows: Rows) -> Result<Typed> {
+    pub(crate) fn in_rows(&mut self, left: Typed, rows: Rows) -> Result<Typed> {
         let mut rows = self.settle_rows(rows)?.without_distinct();
         let right = match (left.fields.len(), rows.items.len()) {
             (0, 1) => rows.items.remove(0).value,
@@ -69,15 +70,11 @@ impl Analyzer<'_> {
             rows.items
                 .push(Field::new("", Typed::new(right, Base::Dynamic.ty())));
         }
-        Ok(Typed::boolean(format!(
-            "(({}) IN ({}))",
-            list(lefts),
-            rows.to_sql()
-        )))
+        Ok(Typed::boolean(sql!("(({}) IN ({}))", list(lefts), rows.to_sql())))
     }
 
     /// `left operator ANY (right)`, or ALL.
-    pub(super) fn quantified(
+    pub(crate) fn quantified(
         &mut self,
         left: &Expr,
         operator: &str,
@@ -109,12 +106,14 @@ impl Analyzer<'_> {
             )));
         }
         let rows = self.settle_rows(rows)?;
-        let right = Typed::new("_any.c1".to_owned(), rows.items[0].value.ty);
+        let right = Typed::new(sql!("_any.c1"), rows.items[0].value.ty);
         let test = self.binary(operator, left, right)?;
         let test = not(self.as_boolean(test, "ANY")?, is_all).sql;
-        let tests = format!("SELECT {test} AS c FROM ({}) AS _any", rows.to_sql());
-        let any =
-            format!("(SELECT CASE WHEN max(c) THEN 1 WHEN count(*) = count(c) THEN 0 END FROM ({tests}))");
+        let tests = sql!("SELECT {} AS c FROM ({}) AS _any", test, rows.to_sql());
+        let any = sql!(
+            "(SELECT CASE WHEN max(c) THEN 1 WHEN count(*) = count(c) THEN 0 END FROM ({}))",
+            tests
+        );
         Ok(not(Typed::boolean(any), is_all))
     }
 
@@ -133,10 +132,10 @@ impl Analyzer<'_> {
                 ));
             }
         };
-        let mut element = self.of_element("_each.value".to_owned(), array.ty.element());
+        let mut element = self.of_element(sql!("_each.value"), array.ty.element());
         element.stored =
-            (element.ty.is(Base::Numeric) && array.sql.starts_with('?')).then(|| nearest(&element.sql));
-        let rest = format!(" FROM json_each(coalesce({}, '[null]')) AS _each", array.sql);
+            (element.ty.is(Base::Numeric) && array.sql.parameter().is_some()).then(|| nearest(&element.sql));
+        let rest = sql!(" FROM json_each(coalesce({}, '[null]')) AS _each", array.sql);
         Ok(Rows::new(vec![Field::new("", element)], rest))
     }
 }

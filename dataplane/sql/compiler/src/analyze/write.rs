@@ -2,34 +2,35 @@
 //!
 //! The table has no alias in SQL, because SQLite's RETURNING knows it only by its name.
 
-use super::coerce::nearest;
 use super::query::with_clause;
 use super::scope::Relation;
 use super::{Analyzer, Field, Rows, Typed};
 use crate::Effect;
+use crate::postgres::coerce::nearest;
 use crate::reader::{self, Reader, name_of, parts_of, unsupported};
 use crate::schema::{Column, Numbering, Rule, Table, no_column};
-use crate::sql::{list, literal, names, quoted, required};
-use orion_sql_types::cast::{self, Context};
-use orion_sql_types::{Base, Error, Result, Value, raw, state};
+use crate::sql::{names, quoted};
+use crate::tree::{Part, Sql, sql};
+use crate::tree::{list, required};
+use orion_sql_types::{Base, Error, Result, Value, state};
 use sqlparser::ast::{
     self, Assignment, AssignmentTarget, ConflictTarget, Delete, Expr, FromTable, Insert, InsertOverriding,
     ObjectName, OnConflictAction, OnInsert, SelectItem, SetExpr, Statement, TableFactor, TableObject,
     TableWithJoins, Update, UpdateTableFromKind, With,
 };
 
-pub(super) fn is_default(expr: &Expr) -> bool {
+pub(crate) fn is_default(expr: &Expr) -> bool {
     matches!(expr, Expr::Identifier(name) if name.quote_style.is_none() && name.value.eq_ignore_ascii_case("default"))
 }
 
-pub(super) fn position(table: &Table, name: &ObjectName) -> Result<usize> {
+pub(crate) fn position(table: &Table, name: &ObjectName) -> Result<usize> {
     match &parts_of(name)[..] {
         [name] => table.position(name).ok_or_else(|| no_column(table, name)),
         _ => Err(no_column(table, &name.to_string())),
     }
 }
 
-pub(super) fn check_once(table: &Table, positions: &[usize]) -> Result<()> {
+pub(crate) fn check_once(table: &Table, positions: &[usize]) -> Result<()> {
     match (0..positions.len()).find(|index| positions[..*index].contains(&positions[*index])) {
         Some(index) => {
             let name = &table.columns[positions[index]].name;
@@ -42,7 +43,7 @@ pub(super) fn check_once(table: &Table, positions: &[usize]) -> Result<()> {
     }
 }
 
-pub(super) fn check_settable(column: &Column, overrides: bool) -> Result<()> {
+pub(crate) fn check_settable(column: &Column, overrides: bool) -> Result<()> {
     match column.clause(&Rule::Generated).is_some()
         || (column.numbering == Some(Numbering::Always) && !overrides)
     {
@@ -66,10 +67,10 @@ impl<'a> Analyzer<'a> {
             other => return Err(unsupported("the statement", other)),
         };
         self.plan.tag = tag;
-        Ok(with_clause(&self.all_shared(with)) + &sql)
+        Ok(format!("{}{sql}", with_clause(&self.all_shared(with))))
     }
 
-    pub(super) fn target(&self, name: &ObjectName) -> Result<&'a Table> {
+    pub(crate) fn target(&self, name: &ObjectName) -> Result<&'a Table> {
         match self.schema.table(&parts_of(name))? {
             table if table.view.is_some() => Err(Error::unsupported(format_args!(
                 "a write to the view \"{}\"",
@@ -80,7 +81,7 @@ impl<'a> Analyzer<'a> {
     }
 
     /// The table of an UPDATE or a DELETE, with the name by which the statement knows it.
-    pub(super) fn named_target(&self, target: &TableWithJoins) -> Result<(&'a Table, String)> {
+    pub(crate) fn named_target(&self, target: &TableWithJoins) -> Result<(&'a Table, String)> {
         match &target.relation {
             TableFactor::Table {
                 name,
@@ -100,7 +101,7 @@ impl<'a> Analyzer<'a> {
     }
 
     /// Makes the table the only relation of the statement's scope.
-    pub(super) fn enter_target(&mut self, table: &Table, name: &str) -> Result<()> {
+    pub(crate) fn enter_target(&mut self, table: &Table, name: &str) -> Result<()> {
         let relation = self.relation_of(table, &table.columns, &format!("{}.", quoted(&table.name)));
         (self.scope().relations, self.scope().columns) = (Vec::new(), Vec::new());
         self.scope().add(Relation {
@@ -110,38 +111,23 @@ impl<'a> Analyzer<'a> {
     }
 
     /// Returns the SQL of what a column stores for a value.
-    pub(crate) fn assign(&mut self, value: Typed, column: &Column) -> Result<String> {
-        let ty = column.ty;
-        if self.is_mysql() && !ty.is(Base::Dynamic) {
-            return self.mysql_assign(value, column);
+    pub(crate) fn assign(&mut self, value: Typed, column: &Column) -> Result<Sql> {
+        if !column.ty.is(Base::Dynamic) || value.ty.is(Base::Record) {
+            return self.dialect.assign(self, value, column);
         }
-        if ty.is(Base::Dynamic) && !value.ty.is(Base::Record) {
-            let value = self.settled(value)?;
-            return Ok(if value.ty.is(Base::Numeric) {
-                nearest(&value.sql)
-            } else {
-                value.sql
-            });
-        }
-        if cast::context(value.ty, ty).is_none_or(|context| context == Context::Explicit) {
-            let (name, ty, given) = (&column.name, ty.plain().sql_name(), value.ty.plain().sql_name());
-            let message = format_args!("column \"{name}\" is of type {ty} but expression is of type {given}");
-            return Err(Error::new(state::DATATYPE_MISMATCH, message));
-        }
-        let value = self.coerce(value, ty, Context::Assignment)?;
-        Ok(match value.value() {
-            _ if !ty.is(Base::Numeric) => value.sql,
-            Some(Value::Null) => value.sql,
-            Some(constant) => literal(&cast::store(raw(constant), ty)?),
-            None => self.runtime("_store", &[value], ty).sql,
+        let value = self.settled(value)?;
+        Ok(if value.ty.is(Base::Numeric) {
+            nearest(&value.sql)
+        } else {
+            value.sql
         })
     }
 
     /// Like [`Analyzer::assign`], but NULL is an error for the rowid, which SQLite would number.
-    fn assign_at(&mut self, value: Typed, table: &Table, position: usize) -> Result<String> {
+    fn assign_at(&mut self, value: Typed, table: &Table, position: usize) -> Result<Sql> {
         let (column, is_never_null) = (&table.columns[position], value.is_never_null);
-        if self.is_mysql() && column.numbering.is_some() {
-            return self.mysql_number(value, column);
+        if column.numbering.is_some() {
+            return self.dialect.number(self, Some(value), table, column);
         }
         let sql = self.assign(value, column)?;
         Ok(if is_never_null || table.rowid() != Some(position) {
@@ -152,28 +138,29 @@ impl<'a> Analyzer<'a> {
     }
 
     /// The SQL for DEFAULT. A default is translated anew, so that `now()` is the time of the transaction.
-    pub(super) fn default(&mut self, table: &Table, position: usize) -> Result<String> {
+    pub(crate) fn default(&mut self, table: &Table, position: usize) -> Result<Sql> {
         let column = &table.columns[position];
         let value = match column.clause(&Rule::Default) {
-            _ if column.numbering.is_some() && self.is_mysql() => {
-                Typed::constant(Value::Null, Base::Unknown.ty())
+            _ if column.numbering.is_some() => return self.dialect.number(self, None, table, column),
+            None if column.is_required()
+                && let Some(sql) = self.dialect.implicit_default(self, column) =>
+            {
+                return sql;
             }
-            _ if column.numbering.is_some() => return Ok("NULL".to_owned()),
-            None if self.is_mysql() && column.is_required() => return super::mysql::implicit_default(column),
             Some(clause) => match clause
                 .source
                 .as_ref()
-                .filter(|_| clause.expression.contains("'now'") && column.is_mysql() == self.is_mysql())
+                .filter(|_| clause.uses_clock() && self.dialect.has_defined(column))
             {
                 Some(source) => reader::read_in(self.dialect, source, |reader| self.expr(&reader.expr()?))?,
-                None => return Ok(format!("({})", clause.expression)),
+                None => return Ok(sql!("({})", clause.expression)),
             },
             None => Typed::constant(Value::Null, Base::Unknown.ty()),
         };
         self.assign_at(value, table, position)
     }
 
-    fn insert(&mut self, insert: &Insert) -> Result<String> {
+    fn insert(&mut self, insert: &Insert) -> Result<Sql> {
         let has_others = insert.or.is_some()
             || insert.ignore
             || insert.overwrite
@@ -231,10 +218,13 @@ impl<'a> Analyzer<'a> {
                 .iter()
                 .map(|position| quoted(&table.columns[*position].name)),
         );
-        Ok(format!(
-            "INSERT INTO {} ({columns}) {source}{}{returning}",
+        Ok(sql!(
+            "INSERT INTO {} ({}) {}{}{}",
             quoted(&table.name),
-            conflict.unwrap_or_default()
+            columns,
+            source,
+            conflict.unwrap_or_default(),
+            returning
         ))
     }
 
@@ -257,7 +247,7 @@ impl<'a> Analyzer<'a> {
         for (position, column) in table.columns.iter().enumerate() {
             let uses_clock = column
                 .clause(&Rule::Default)
-                .is_some_and(|it| it.source.is_some() && it.expression.contains("'now'"));
+                .is_some_and(|clause| clause.source.is_some() && clause.uses_clock());
             let lacks_default = column
                 .clause(&Rule::Default)
                 .or(column.clause(&Rule::Generated))
@@ -265,7 +255,9 @@ impl<'a> Analyzer<'a> {
             let is_needed = uses_clock
                 || count == 0
                 || (table.rowid() == Some(position) && column.numbering.is_none())
-                || (self.is_mysql() && column.is_required() && lacks_default);
+                || (column.is_required()
+                    && lacks_default
+                    && self.dialect.implicit_default(self, column).is_some());
             if is_needed && !positions.contains(&position) {
                 positions.push(position);
             }
@@ -273,16 +265,16 @@ impl<'a> Analyzer<'a> {
         Ok(())
     }
 
-    pub(super) fn inserted_values(
+    pub(crate) fn inserted_values(
         &mut self,
         table: &Table,
         positions: &mut Vec<usize>,
         rows: &[&[Expr]],
         overrides: bool,
-    ) -> Result<String> {
+    ) -> Result<Sql> {
         let count = rows.first().map_or(0, |row| row.len());
         if let Some(index) = rows.iter().position(|row| row.len() != count) {
-            return Err(self.unlike_row(index + 1));
+            return Err(self.dialect.unlike_row(index + 1));
         }
         self.complete(table, positions, count)?;
         let is_stored = |position: &usize| table.columns[*position].clause(&Rule::Generated).is_none();
@@ -302,7 +294,7 @@ impl<'a> Analyzer<'a> {
             }
             orion_heap::checkpoint(64 * values.len());
             let separator = if sql.ends_with(')') { ", " } else { "" };
-            sql.extend([separator, "(", &list(values), ")"]);
+            sql.extend([separator, "(", &list(values).to_string(), ")"]);
             Ok(())
         };
         rows.iter().try_for_each(|row| add(self, row))?;
@@ -317,23 +309,12 @@ impl<'a> Analyzer<'a> {
                 reader.expect(")")?;
                 match row.len() == count {
                     true => add(self, &row),
-                    false => Err(self.unlike_row(number)),
+                    false => Err(self.dialect.unlike_row(number)),
                 }
             })?;
         }
         positions.retain(is_stored);
-        Ok(sql)
-    }
-
-    /// The error for a row of VALUES whose length differs from that of the first. Only MySQL gives its number.
-    fn unlike_row(&self, number: usize) -> Error {
-        match self.is_mysql() {
-            true => Error::new(
-                state::VALUE_COUNT,
-                format_args!("Column count doesn't match value count at row {number}"),
-            ),
-            false => Error::new(state::SYNTAX_ERROR, "VALUES lists must all be the same length"),
-        }
+        Ok(sql.sql())
     }
 
     pub(crate) fn inserted_rows(
@@ -342,7 +323,7 @@ impl<'a> Analyzer<'a> {
         positions: &mut Vec<usize>,
         rows: Rows,
         overrides: bool,
-    ) -> Result<String> {
+    ) -> Result<Sql> {
         let mut rows = rows.without_distinct();
         self.complete(table, positions, rows.items.len())?;
         let mut given = std::mem::take(&mut rows.items).into_iter();
@@ -358,16 +339,16 @@ impl<'a> Analyzer<'a> {
                 .push(Field::new("", Typed::new(sql, Base::Dynamic.ty())));
         }
         // Without a WHERE, SQLite would take ON CONFLICT for the condition of a join.
-        Ok(format!("SELECT * FROM {} WHERE 1", rows.to_subquery()))
+        Ok(sql!("SELECT * FROM {} WHERE 1", rows.to_subquery()))
     }
 
-    fn on_conflict(&mut self, table: &Table, name: &str, on: &OnInsert) -> Result<String> {
+    fn on_conflict(&mut self, table: &Table, name: &str, on: &OnInsert) -> Result<Sql> {
         let OnInsert::OnConflict(conflict) = on else {
             return Err(unsupported("the clause", on));
         };
         let keys = self.schema.keys(table);
         let target = match &conflict.conflict_target {
-            None if matches!(conflict.action, OnConflictAction::DoNothing) => String::new(),
+            None if matches!(conflict.action, OnConflictAction::DoNothing) => Sql::default(),
             None => {
                 return Err(Error::new(
                     state::SYNTAX_ERROR,
@@ -386,7 +367,7 @@ impl<'a> Analyzer<'a> {
                         format_args!("constraint \"{constraint}\" does not exist"),
                     )
                 };
-                format!(" ({})", names(&columns.ok_or_else(missing)?))
+                sql!(" ({})", names(&columns.ok_or_else(missing)?))
             }
             Some(ConflictTarget::Columns { columns, predicate }) => {
                 let columns: Vec<String> = columns.iter().map(name_of).collect();
@@ -403,15 +384,15 @@ impl<'a> Analyzer<'a> {
                         "there is no unique or exclusion constraint matching the ON CONFLICT specification";
                     return Err(Error::new(state::INVALID_COLUMN_REFERENCE, message));
                 }
-                format!(
+                sql!(
                     " ({}){}",
                     names(&columns),
-                    predicate.map(|it| format!(" WHERE {it}")).unwrap_or_default()
+                    predicate.map(|it| sql!(" WHERE {}", it)).unwrap_or_default()
                 )
             }
         };
         let OnConflictAction::DoUpdate(update) = &conflict.action else {
-            return Ok(format!(" ON CONFLICT{target} DO NOTHING"));
+            return Ok(sql!(" ON CONFLICT{} DO NOTHING", target));
         };
         self.enter_target(table, name)?;
         let excluded = self.relation_of(table, &table.columns, "excluded.");
@@ -423,12 +404,15 @@ impl<'a> Analyzer<'a> {
             self.assignments(table, &update.assignments)?,
             self.filter(update.selection.as_ref())?,
         );
-        Ok(format!(
-            " ON CONFLICT{target} DO UPDATE SET {assignments}{filter}"
+        Ok(sql!(
+            " ON CONFLICT{} DO UPDATE SET {}{}",
+            target,
+            assignments,
+            filter
         ))
     }
 
-    fn assignments(&mut self, table: &Table, assignments: &[Assignment]) -> Result<String> {
+    fn assignments(&mut self, table: &Table, assignments: &[Assignment]) -> Result<Sql> {
         let mut pairs = Vec::new();
         for assignment in assignments {
             match (&assignment.target, &assignment.value) {
@@ -459,20 +443,20 @@ impl<'a> Analyzer<'a> {
                     self.assign_at(value, table, position)?
                 }
             };
-            sql.push(format!("{} = {value}", quoted(&column.name)));
+            sql.push(sql!("{} = {}", quoted(&column.name), value));
         }
         Ok(list(sql))
     }
 
-    pub(super) fn filter(&mut self, filter: Option<&Expr>) -> Result<String> {
-        filter.map_or(Ok(String::new()), |filter| {
-            Ok(format!(" WHERE {}", self.condition(filter, "WHERE")?))
+    pub(crate) fn filter(&mut self, filter: Option<&Expr>) -> Result<Sql> {
+        filter.map_or(Ok(Sql::default()), |filter| {
+            Ok(sql!(" WHERE {}", self.condition(filter, "WHERE")?))
         })
     }
 
-    fn returning(&mut self, table: &Table, name: &str, items: Option<&[SelectItem]>) -> Result<String> {
+    fn returning(&mut self, table: &Table, name: &str, items: Option<&[SelectItem]>) -> Result<Sql> {
         let Some(items) = items else {
-            return Ok(String::new());
+            return Ok(Sql::default());
         };
         let others = self
             .scope()
@@ -487,20 +471,17 @@ impl<'a> Analyzer<'a> {
             _ => return Err(Error::unsupported("RETURNING with the columns of another table")),
         };
         // PostgreSQL would read the table as it was before the statement.
-        if items
-            .iter()
-            .any(|item| item.value.sql.contains(&format!("{} AS _", quoted(&table.name))))
-        {
+        if items.iter().any(|item| item.value.sql.reads(&table.name)) {
             return Err(Error::unsupported("a subquery of the changed table in RETURNING"));
         }
         self.output(&mut items)?;
-        Ok(format!(
+        Ok(sql!(
             " RETURNING {}",
             list(items.iter().map(|item| &item.value.sql))
         ))
     }
 
-    fn update(&mut self, update: &Update) -> Result<String> {
+    fn update(&mut self, update: &Update) -> Result<Sql> {
         if update.or.is_some()
             || update.limit.is_some()
             || update.output.is_some()
@@ -513,7 +494,7 @@ impl<'a> Analyzer<'a> {
         let mut from = match &update.from {
             Some(UpdateTableFromKind::AfterSet(items)) => self.from(items)?,
             Some(UpdateTableFromKind::BeforeSet(_)) => return Err(unsupported("the statement", update)),
-            None => String::new(),
+            None => Sql::default(),
         };
         let (assignments, filter) = (
             self.assignments(table, &update.assignments)?,
@@ -521,22 +502,26 @@ impl<'a> Analyzer<'a> {
         );
         // Only with FROM does SQLite compute all new values first. A subquery would otherwise see some of
         // them.
-        if from.is_empty() && assignments.contains("SELECT ") {
-            from = "(SELECT 1)".to_owned();
+        if from.is_empty() && assignments.facts().has_query {
+            from = sql!("(SELECT 1)");
         }
         let from = if from.is_empty() {
             from
         } else {
-            format!(" FROM {from}")
+            sql!(" FROM {}", from)
         };
         let returning = self.returning(table, &name, update.returning.as_deref())?;
-        Ok(format!(
-            "UPDATE {} SET {assignments}{from}{filter}{returning}",
-            quoted(&table.name)
+        Ok(sql!(
+            "UPDATE {} SET {}{}{}{}",
+            quoted(&table.name),
+            assignments,
+            from,
+            filter,
+            returning
         ))
     }
 
-    fn delete(&mut self, delete: &Delete) -> Result<String> {
+    fn delete(&mut self, delete: &Delete) -> Result<Sql> {
         let has_others = !delete.tables.is_empty()
             || delete.limit.is_some()
             || delete.output.is_some()
@@ -551,9 +536,9 @@ impl<'a> Analyzer<'a> {
         let using = self.from(delete.using.as_deref().unwrap_or_default())?;
         let mut filter = self.filter(delete.selection.as_ref())?;
         if !using.is_empty() {
-            filter = format!(" WHERE EXISTS (SELECT 1 FROM {using}{filter})");
+            filter = sql!(" WHERE EXISTS (SELECT 1 FROM {}{})", using, filter);
         }
         let returning = self.returning(table, &name, delete.returning.as_deref())?;
-        Ok(format!("DELETE FROM {}{filter}{returning}", quoted(&table.name)))
+        Ok(sql!("DELETE FROM {}{}{}", quoted(&table.name), filter, returning))
     }
 }

@@ -10,7 +10,7 @@ use orion_sql_types::{Error, Result, cast, state};
 use sqlparser::ast::{Expr, Ident};
 
 impl Change<'_> {
-    pub(super) fn alter_table(&mut self, reader: &mut Reader) -> Result<&'static str> {
+    pub(crate) fn alter_table(&mut self, reader: &mut Reader) -> Result<&'static str> {
         let is_optional = reader.take("IF EXISTS");
         reader.take("ONLY");
         let name = match self.schema.table(&reader.path()?) {
@@ -166,7 +166,7 @@ impl Change<'_> {
             let mut analyzer = self.analyzer(Some(&draft.table))?;
             let value =
                 analyzer.expr(&using.unwrap_or(Expr::Identifier(Ident::with_quote('"', &old.name))))?;
-            let is_unchanged = value.stored.as_ref().unwrap_or(&value.sql) == &quoted(&old.name);
+            let is_unchanged = value.stored.as_ref().unwrap_or(&value.sql).to_string() == quoted(&old.name);
             let keeps_form = is_unchanged && old.is_own && cast::keeps_form(old.ty, column.ty, self.zone);
             Some(analyzer.assign(value, &column)?).filter(|_| !keeps_form)
         };
@@ -194,7 +194,9 @@ impl Change<'_> {
         }
         draft.table.columns[position] = column;
         self.translate_again(&mut draft, &old.name)?;
-        draft.conversions.extend(sql.map(|sql| (old.name, sql)));
+        draft
+            .conversions
+            .extend(sql.map(|sql| (old.name, sql.to_string())));
         self.redefine(draft)
     }
 
@@ -280,7 +282,7 @@ impl Change<'_> {
         self.redefine(draft)
     }
 
-    pub(super) fn clause_named(&self, draft: &Draft, name: &str) -> Option<Clause> {
+    pub(crate) fn clause_named(&self, draft: &Draft, name: &str) -> Option<Clause> {
         let found = self
             .schema
             .constraints(&draft.table)
@@ -290,7 +292,7 @@ impl Change<'_> {
     }
 
     /// The table that has an index or a key of this name in SQLite, and the role of that index.
-    pub(super) fn find_index(&self, path: &[String]) -> Result<(Draft, String, Role)> {
+    pub(crate) fn find_index(&self, path: &[String]) -> Result<(Draft, String, Role)> {
         let name = self.schema.name_of(path)?;
         let mut keys = self
             .schema
@@ -309,7 +311,7 @@ impl Change<'_> {
         Ok((self.draft_of(&key.table)?, key.name, key.role))
     }
 
-    pub(super) fn alter_index(&mut self, reader: &mut Reader) -> Result<&'static str> {
+    pub(crate) fn alter_index(&mut self, reader: &mut Reader) -> Result<&'static str> {
         let (is_optional, path) = (reader.take("IF EXISTS"), reader.path()?);
         reader.expect("RENAME TO")?;
         let new = reader.name()?;
@@ -321,7 +323,7 @@ impl Change<'_> {
     }
 }
 
-pub(super) fn no_constraint(draft: &Draft, name: &str) -> Error {
+pub(crate) fn no_constraint(draft: &Draft, name: &str) -> Error {
     let message = format_args!(
         "constraint \"{name}\" of relation \"{}\" does not exist",
         draft.table.name

@@ -23,13 +23,13 @@ const DEFAULT_PRECEDENCE: u8 = 65;
 
 /// What a column's definition has beyond the [`Column`]. It may use the other columns of the table.
 #[derive(Default)]
-pub(super) struct Rest {
+pub(crate) struct Rest {
     pub constraints: Vec<Constraint>,
     pub generated: Option<Expr>,
 }
 
 /// A column with the clauses that its type needs.
-pub(super) fn new_column(name: &str, ty: Type) -> Result<Column> {
+pub(crate) fn new_column(name: &str, ty: Type) -> Result<Column> {
     if !is_storable(ty.base) || ty.shape == orion_sql_types::Shape::Vector {
         return Err(Error::unsupported(format_args!(
             "a column of type {}",
@@ -71,7 +71,7 @@ pub(super) fn new_column(name: &str, ty: Type) -> Result<Column> {
     Ok(column)
 }
 
-pub(super) fn require(column: &mut Column) {
+pub(crate) fn require(column: &mut Column) {
     if column.clause(&Rule::NotNull).is_none() {
         column
             .clauses
@@ -79,7 +79,7 @@ pub(super) fn require(column: &mut Column) {
     }
 }
 
-pub(super) fn collation(reader: &mut Reader) -> Result<()> {
+pub(crate) fn collation(reader: &mut Reader) -> Result<()> {
     match reader
         .take("COLLATE")
         .then(|| reader.path())
@@ -94,7 +94,7 @@ pub(super) fn collation(reader: &mut Reader) -> Result<()> {
 }
 
 /// Reads `[ALWAYS | BY DEFAULT] AS IDENTITY [(options)]`, and returns the first number too.
-pub(super) fn identity(reader: &mut Reader) -> Result<Option<(Numbering, i64)>> {
+pub(crate) fn identity(reader: &mut Reader) -> Result<Option<(Numbering, i64)>> {
     let numbering = match reader.take_any(&["ALWAYS AS IDENTITY", "BY DEFAULT AS IDENTITY"]) {
         Some(words) if words.starts_with("ALWAYS") => Numbering::Always,
         Some(_) => Numbering::ByDefault,
@@ -137,7 +137,7 @@ pub(super) fn identity(reader: &mut Reader) -> Result<Option<(Numbering, i64)>> 
 }
 
 impl Change<'_> {
-    pub(super) fn column(&self, reader: &mut Reader) -> Result<(Column, Rest)> {
+    pub(crate) fn column(&self, reader: &mut Reader) -> Result<(Column, Rest)> {
         let name = reader.name()?;
         let serial = SERIALS.iter().find(|(word, _)| reader.take(word));
         let mut column = new_column(
@@ -176,10 +176,10 @@ impl Change<'_> {
         Ok((column, rest))
     }
 
-    pub(super) fn set_default(&self, column: &mut Column, expr: &Expr) -> Result<()> {
+    pub(crate) fn set_default(&self, column: &mut Column, expr: &Expr) -> Result<()> {
         let mut analyzer = self.analyzer(None)?;
         let value = analyzer.expr(expr)?;
-        let sql = analyzer.assign(value, column)?;
+        let sql = analyzer.assign(value, column)?.to_string();
         column.clauses.retain(|clause| clause.rule != Rule::Default);
         // The catalog shows the type of a string.
         let source = match expr {
@@ -207,7 +207,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    pub(super) fn set_generated(&self, draft: &mut Draft, position: usize, expr: &Expr) -> Result<()> {
+    pub(crate) fn set_generated(&self, draft: &mut Draft, position: usize, expr: &Expr) -> Result<()> {
         let mut analyzer = self.analyzer(Some(&draft.table))?;
         let (value, column) = (analyzer.expr(expr)?, &mut draft.table.columns[position]);
         let body = format!(
@@ -223,7 +223,7 @@ impl Change<'_> {
     }
 
     /// Adds a column that has been read to a draft, without its [`Rest`].
-    pub(super) fn push_column(draft: &mut Draft, column: Column) -> Result<()> {
+    pub(crate) fn push_column(draft: &mut Draft, column: Column) -> Result<()> {
         let table = &mut draft.table;
         if table
             .columns
@@ -242,7 +242,7 @@ impl Change<'_> {
 
     /// Makes `first`, or else the column's start, the next number of a table, unless it has a row with a
     /// higher one.
-    pub(super) fn restart(&mut self, table: &crate::schema::Table, first: Option<u64>) {
+    pub(crate) fn restart(&mut self, table: &crate::schema::Table, first: Option<u64>) {
         let first = first.map_or(table.start().to_string(), |first| first.to_string());
         let (sequences, name) = (table.sequences(), string(&table.name));
         self.steps
@@ -252,7 +252,7 @@ impl Change<'_> {
     }
 }
 
-pub(super) fn check_numbered(column: &Column) -> Result<()> {
+pub(crate) fn check_numbered(column: &Column) -> Result<()> {
     let is_plain = column
         .clause(&Rule::Default)
         .or(column.clause(&Rule::Generated))

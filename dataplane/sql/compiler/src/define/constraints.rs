@@ -15,13 +15,13 @@ use crate::sql::{names, quoted};
 use orion_sql_types::{Base, Error, Result, Type, state};
 use sqlparser::ast::Expr;
 
-pub(super) struct Constraint {
+pub(crate) struct Constraint {
     pub name: Option<String>,
     pub columns: Vec<String>,
     pub kind: Kind,
 }
 
-pub(super) enum Kind {
+pub(crate) enum Kind {
     Primary,
     Unique,
     Check(Box<Expr>),
@@ -122,7 +122,7 @@ fn is_comparable(left: Type, right: Type) -> bool {
 }
 
 /// Adds a foreign key. `body` starts with REFERENCES.
-pub(super) fn add_reference(draft: &mut Draft, name: &str, columns: &[String], body: &str) {
+pub(crate) fn add_reference(draft: &mut Draft, name: &str, columns: &[String], body: &str) {
     match (
         columns,
         columns.first().and_then(|name| draft.table.position(name)),
@@ -141,7 +141,7 @@ pub(super) fn add_reference(draft: &mut Draft, name: &str, columns: &[String], b
 }
 
 /// The names as the table spells them.
-pub(super) fn spelled(table: &Table, names: &[String]) -> Result<Vec<String>> {
+pub(crate) fn spelled(table: &Table, names: &[String]) -> Result<Vec<String>> {
     let spelled = |name: &String| {
         Ok(
             table.columns[table.position(name).ok_or_else(|| no_column(table, name))?]
@@ -168,7 +168,7 @@ impl Change<'_> {
     }
 
     /// The given name, or the one that PostgreSQL would choose.
-    pub(super) fn name_for(
+    pub(crate) fn name_for(
         &self,
         draft: &Draft,
         given: Option<String>,
@@ -193,7 +193,7 @@ impl Change<'_> {
         }
     }
 
-    pub(super) fn constrain(
+    pub(crate) fn constrain(
         &self,
         draft: &mut Draft,
         Constraint { name, columns, kind }: Constraint,
@@ -265,7 +265,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    pub(super) fn check_body(&self, table: &Table, expr: &Expr) -> Result<String> {
+    pub(crate) fn check_body(&self, table: &Table, expr: &Expr) -> Result<String> {
         Ok(format!(
             "CHECK {} ({})",
             note(&expr.to_string()),
@@ -275,7 +275,7 @@ impl Change<'_> {
 
     /// Translates the checks, generated columns and indexes that use a column again, after its type has
     /// changed.
-    pub(super) fn translate_again(&self, draft: &mut Draft, name: &str) -> Result<()> {
+    pub(crate) fn translate_again(&self, draft: &mut Draft, name: &str) -> Result<()> {
         let table = draft.table.clone();
         let parse = |source: &str| reader::read(source, Reader::expr);
         for (position, column) in table.columns.iter().enumerate() {
@@ -358,7 +358,7 @@ impl Change<'_> {
         }
     }
 
-    pub(super) fn primary_of(&self, draft: &Draft) -> Option<(String, Vec<String>)> {
+    pub(crate) fn primary_of(&self, draft: &Draft) -> Option<(String, Vec<String>)> {
         let index = draft.indexes.iter().find(|index| index.role == Role::Primary);
         let of_index =
             index.and_then(|index| Some((self.schema.split(&index.name).1.to_owned(), index.columns()?)));
@@ -371,7 +371,7 @@ impl Change<'_> {
     }
 
     /// Writes the primary key, and what a numbered column needs.
-    pub(super) fn set_primary(&self, draft: &mut Draft, key: Option<(String, Vec<String>)>) -> Result<()> {
+    pub(crate) fn set_primary(&self, draft: &mut Draft, key: Option<(String, Vec<String>)>) -> Result<()> {
         let table = &mut draft.table;
         table.retain_clauses(&|clause| clause.rule != Rule::Primary);
         draft.indexes.retain(|index| index.role != Role::Primary);
@@ -416,7 +416,7 @@ impl Change<'_> {
 }
 
 /// Fails unless equal values of these columns are stored alike.
-pub(super) fn check_keyed(table: &Table, columns: &[String]) -> Result<()> {
+pub(crate) fn check_keyed(table: &Table, columns: &[String]) -> Result<()> {
     let types = columns
         .iter()
         .filter_map(|name| Some(table.columns[table.position(name)?].ty));

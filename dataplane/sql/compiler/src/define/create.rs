@@ -19,7 +19,7 @@ const METHODS: [&str; 6] = ["btree", "hash", "gin", "gist", "spgist", "brin"];
 const EXTENSIONS: [&str; 3] = ["postgis", "fuzzystrmatch", "unaccent"];
 
 /// CREATE EXTENSION changes nothing.
-pub(super) fn extension(reader: &mut Reader) -> Result<&'static str> {
+pub(crate) fn extension(reader: &mut Reader) -> Result<&'static str> {
     reader.take("IF NOT EXISTS");
     match reader.name()? {
         name if EXTENSIONS.contains(&name.as_str()) => Ok("CREATE EXTENSION"),
@@ -51,7 +51,7 @@ fn skip_parameters(reader: &mut Reader) -> Result<()> {
 }
 
 impl Change<'_> {
-    pub(super) fn create_table(
+    pub(crate) fn create_table(
         &mut self,
         reader: &mut Reader,
         analyzer: &mut Analyzer<'_>,
@@ -103,7 +103,7 @@ impl Change<'_> {
     }
 
     /// Applies what the last columns of a draft have beyond their own clauses.
-    pub(super) fn complete(
+    pub(crate) fn complete(
         &self,
         draft: &mut Draft,
         rests: Vec<Rest>,
@@ -145,8 +145,7 @@ impl Change<'_> {
         if reader.take_any(&["WITH NO DATA", "WITH DATA"]) == Some("WITH NO DATA") {
             return Ok("CREATE TABLE AS");
         }
-        if self.schema.get(&table.name).is_some_and(|it| it.is_temporary)
-            && rows.to_sql().contains(&quoted(&table.name))
+        if self.schema.get(&table.name).is_some_and(|it| it.is_temporary) && rows.to_sql().reads(&table.name)
         {
             return Err(Error::unsupported(
                 "a temporary copy of a table under its own name",
@@ -161,7 +160,7 @@ impl Change<'_> {
         Ok("SELECT")
     }
 
-    pub(super) fn create_index(&mut self, reader: &mut Reader, is_unique: bool) -> Result<&'static str> {
+    pub(crate) fn create_index(&mut self, reader: &mut Reader, is_unique: bool) -> Result<&'static str> {
         reader.take("CONCURRENTLY");
         let is_optional = reader.take("IF NOT EXISTS");
         let name = (!reader.sees("ON")).then(|| reader.name()).transpose()?;
@@ -200,7 +199,7 @@ impl Change<'_> {
         let predicate = predicate.map(|expr| {
             let sql = self.analyzer(Some(&draft.table))?.condition(&expr, "WHERE")?;
             Ok(Part {
-                sql,
+                sql: sql.to_string(),
                 source: Some(expr.to_string()),
                 is_descending: false,
             })
@@ -274,7 +273,7 @@ impl Change<'_> {
         ))
     }
 
-    pub(super) fn index_part(&self, table: &Table, expr: &Expr) -> Result<Part> {
+    pub(crate) fn index_part(&self, table: &Table, expr: &Expr) -> Result<Part> {
         let mut analyzer = self.analyzer(Some(table))?;
         let value = analyzer.expr(expr)?;
         let value = analyzer.settled(value)?;
@@ -284,13 +283,13 @@ impl Change<'_> {
             key(&value)?
         };
         Ok(Part {
-            sql,
+            sql: sql.to_string(),
             source: Some(expr.to_string()),
             is_descending: false,
         })
     }
 
-    pub(super) fn create_view(&mut self, reader: &mut Reader, replaces: bool) -> Result<&'static str> {
+    pub(crate) fn create_view(&mut self, reader: &mut Reader, replaces: bool) -> Result<&'static str> {
         let (name, names) = (self.schema.name_of(&reader.path()?)?, reader.names()?);
         reader.expect("AS")?;
         let (query, mut analyzer) = (reader.query()?, self.analyzer(None)?);
@@ -334,10 +333,7 @@ impl Change<'_> {
                     .zip(&old.columns)
                     .filter(|(new, old)| new.name == old.name && (new.ty == old.ty || !old.is_own));
                 if kept.count() < old.columns.len()
-                    || self
-                        .views_on(&name, None)
-                        .iter()
-                        .any(|view| sql.contains(&quoted(view)))
+                    || self.views_on(&name, None).iter().any(|view| sql.reads(view))
                 {
                     let message = "a view can only gain columns at its end, and cannot use itself";
                     return Err(Error::new(state::INVALID_TABLE_DEFINITION, message));
@@ -353,7 +349,7 @@ impl Change<'_> {
         Ok("CREATE VIEW")
     }
 
-    pub(super) fn create_schema(&mut self, reader: &mut Reader) -> Result<&'static str> {
+    pub(crate) fn create_schema(&mut self, reader: &mut Reader) -> Result<&'static str> {
         let (is_optional, name) = (reader.take("IF NOT EXISTS"), reader.name()?);
         let prefix = format!("{name}.");
         if name.contains('.') || name.starts_with("pg_") || name == "information_schema" {

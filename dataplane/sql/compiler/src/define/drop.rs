@@ -2,18 +2,14 @@
 
 use super::alter::no_constraint;
 use super::{Change, Draft};
-use crate::Dialect;
 use crate::reader::Reader;
 use crate::schema::tokens::words;
 use crate::schema::{Clause, Index, PUBLIC, Role, Rule, Schema, Table};
 use crate::sql::quoted;
 use orion_sql_types::{Error, Result, state};
 
-pub(super) fn depends(schema: &Schema, what: &str, dependent: &str) -> Error {
-    let advice = match schema.dialect() {
-        Dialect::Postgres => "use CASCADE to drop that too",
-        Dialect::Mysql => "drop that view or foreign key first",
-    };
+pub(crate) fn depends(schema: &Schema, what: &str, dependent: &str) -> Error {
+    let advice = schema.dialect().drop_advice();
     let message = format_args!("cannot drop {what} because \"{dependent}\" depends on it; {advice}");
     Error::new(state::DEPENDENT_OBJECTS_STILL_EXIST, message)
 }
@@ -46,7 +42,7 @@ fn reads(view: &Table, table: &str, column: Option<&str>) -> bool {
 
 impl Change<'_> {
     /// The names of the views that read a table, or one of its columns.
-    pub(super) fn views_on(&self, table: &str, column: Option<&str>) -> Vec<String> {
+    pub(crate) fn views_on(&self, table: &str, column: Option<&str>) -> Vec<String> {
         let views = self
             .schema
             .tables
@@ -129,7 +125,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    pub(super) fn drop_tables(&mut self, reader: &mut Reader, are_views: bool) -> Result<&'static str> {
+    pub(crate) fn drop_tables(&mut self, reader: &mut Reader, are_views: bool) -> Result<&'static str> {
         let (is_optional, paths, cascades) = (
             reader.take("IF EXISTS"),
             reader.list(&mut Reader::path)?,
@@ -165,7 +161,7 @@ impl Change<'_> {
             .map(|()| tag)
     }
 
-    pub(super) fn drop_schemas(&mut self, reader: &mut Reader) -> Result<&'static str> {
+    pub(crate) fn drop_schemas(&mut self, reader: &mut Reader) -> Result<&'static str> {
         let (is_optional, schemas, cascades) = (
             reader.take("IF EXISTS"),
             reader.list(&mut Reader::name)?,
@@ -193,7 +189,7 @@ impl Change<'_> {
         Ok("DROP SCHEMA")
     }
 
-    pub(super) fn drop_indexes(&mut self, reader: &mut Reader) -> Result<&'static str> {
+    pub(crate) fn drop_indexes(&mut self, reader: &mut Reader) -> Result<&'static str> {
         reader.take("CONCURRENTLY");
         let (is_optional, paths, cascades) = (
             reader.take("IF EXISTS"),
@@ -216,7 +212,7 @@ impl Change<'_> {
     }
 
     /// Drops an index or a key by its name in SQLite, with the foreign keys that need it.
-    pub(super) fn drop_key(&mut self, table: &str, name: &str, cascades: bool) -> Result<()> {
+    pub(crate) fn drop_key(&mut self, table: &str, name: &str, cascades: bool) -> Result<()> {
         let (keys, others): (Vec<Index>, Vec<Index>) = self
             .schema
             .keys(&self.draft_of(table)?.table)
@@ -238,7 +234,7 @@ impl Change<'_> {
         self.redefine(draft)
     }
 
-    pub(super) fn drop_constraint(
+    pub(crate) fn drop_constraint(
         &mut self,
         mut draft: Draft,
         name: &str,
@@ -261,7 +257,7 @@ impl Change<'_> {
         self.redefine(draft)
     }
 
-    pub(super) fn drop_column(&mut self, draft: Draft, position: usize, cascades: bool) -> Result<()> {
+    pub(crate) fn drop_column(&mut self, draft: Draft, position: usize, cascades: bool) -> Result<()> {
         let (table, name) = (
             draft.table.name.clone(),
             draft.table.columns[position].name.clone(),
@@ -303,7 +299,7 @@ impl Change<'_> {
     }
 
     /// A migration sends this for a column that may have been a `serial`.
-    pub(super) fn drop_absent_sequences(&mut self, reader: &mut Reader) -> Result<&'static str> {
+    pub(crate) fn drop_absent_sequences(&mut self, reader: &mut Reader) -> Result<&'static str> {
         for path in reader.list(&mut Reader::path)? {
             if self.table_of_sequence(&path).is_ok() {
                 return Err(Error::unsupported("dropping the sequence of a column"));

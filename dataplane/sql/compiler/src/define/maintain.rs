@@ -55,7 +55,7 @@ impl Change<'_> {
         })
     }
 
-    pub(super) fn truncate(&mut self, reader: &mut Reader) -> Result<&'static str> {
+    pub(crate) fn truncate(&mut self, reader: &mut Reader) -> Result<&'static str> {
         reader.take("TABLE");
         let mut names = self.tables(reader)?;
         let restarts =
@@ -92,7 +92,7 @@ impl Change<'_> {
     }
 
     /// The database's write lock is at least as strong as any mode, but for readers, which never wait.
-    pub(super) fn lock(&mut self, reader: &mut Reader) -> Result<&'static str> {
+    pub(crate) fn lock(&mut self, reader: &mut Reader) -> Result<&'static str> {
         reader.take("TABLE");
         self.tables(reader)?;
         if reader.take("IN") {
@@ -103,7 +103,7 @@ impl Change<'_> {
         Ok("LOCK TABLE")
     }
 
-    pub(super) fn analyze(&mut self, reader: &mut Reader) -> Result<()> {
+    pub(crate) fn analyze(&mut self, reader: &mut Reader) -> Result<()> {
         match reader.is_at_end() {
             true => self.steps.push("ANALYZE".to_owned()),
             false => self
@@ -115,7 +115,7 @@ impl Change<'_> {
     }
 
     /// SQLite reuses free pages at once, so there is nothing to do.
-    pub(super) fn vacuum(&mut self, reader: &mut Reader) -> Result<&'static str> {
+    pub(crate) fn vacuum(&mut self, reader: &mut Reader) -> Result<&'static str> {
         self.effect = Effect::Reads;
         (!reader.is_at_end())
             .then(|| self.tables(reader))
@@ -124,7 +124,7 @@ impl Change<'_> {
     }
 
     /// IMMEDIATE checks the deferred keys now. Each key keeps the timing that it was declared with.
-    pub(super) fn set_constraints(&mut self, reader: &mut Reader) -> Result<&'static str> {
+    pub(crate) fn set_constraints(&mut self, reader: &mut Reader) -> Result<&'static str> {
         let names = (!reader.take("ALL"))
             .then(|| reader.list(&mut Reader::path))
             .transpose()?;
@@ -148,11 +148,11 @@ impl Change<'_> {
         Ok("SET CONSTRAINTS")
     }
 
-    pub(super) fn table_of_sequence(&self, path: &[String]) -> Result<&Table> {
+    pub(crate) fn table_of_sequence(&self, path: &[String]) -> Result<&Table> {
         table_of_sequence(&self.schema, path)
     }
 
-    pub(super) fn alter_sequence(&mut self, reader: &mut Reader) -> Result<&'static str> {
+    pub(crate) fn alter_sequence(&mut self, reader: &mut Reader) -> Result<&'static str> {
         let is_optional = reader.take("IF EXISTS");
         let mut path = reader.path()?;
         if reader.take("RENAME TO") {
@@ -180,7 +180,7 @@ impl Change<'_> {
     }
 
     /// Reads what follows RESTART.
-    pub(super) fn restart_at(&mut self, reader: &mut Reader, table: &Table) -> Result<()> {
+    pub(crate) fn restart_at(&mut self, reader: &mut Reader, table: &Table) -> Result<()> {
         reader.take("WITH");
         let first = match reader.is_at_end() || reader.sees(",") {
             true => Ok(None),

@@ -4,49 +4,47 @@
 //! copy. So a later action of an ALTER TABLE sees the result of an earlier one.
 
 mod alter;
-mod columns;
-mod constraints;
+pub(crate) mod columns;
+pub(crate) mod constraints;
 mod create;
-mod drop;
+pub(crate) mod drop;
 mod maintain;
-mod mysql;
 mod redefine;
 
 pub(crate) use maintain::set_sequence;
-pub(crate) use mysql::collated;
 
+use crate::Effect;
 use crate::analyze::{Analyzer, Destination};
 use crate::mysql::Modes;
 use crate::reader::Reader;
 use crate::schema::{Index, Schema, Table};
 use crate::sql::quoted;
-use crate::{Dialect, Effect};
 use orion_sql_types::{Error, Result, Zone, state};
 
 pub(crate) struct Change<'a> {
-    schema: Schema,
-    zone: &'a Zone,
-    modes: Modes,
-    steps: Vec<String>,
-    notices: Vec<String>,
-    effect: Effect,
-    pins: bool,
+    pub schema: Schema,
+    pub zone: &'a Zone,
+    pub modes: Modes,
+    pub steps: Vec<String>,
+    pub notices: Vec<String>,
+    pub effect: Effect,
+    pub pins: bool,
     is_impatient: bool,
 }
 
 /// A table with its indexes, as it should become.
 #[derive(Clone, Default)]
-struct Draft {
-    table: Table,
-    indexes: Vec<Index>,
+pub(crate) struct Draft {
+    pub table: Table,
+    pub indexes: Vec<Index>,
     /// The columns that get new values, each with their SQL over the old table.
-    conversions: Vec<(String, String)>,
+    pub conversions: Vec<(String, String)>,
 }
 
 /// Reads the rest of a statement, and returns its tag. The analyzer is that of the client's statement.
-type Handler = fn(&mut Change<'_>, &mut Reader, &mut Analyzer<'_>) -> Result<&'static str>;
+pub(crate) type Handler = fn(&mut Change<'_>, &mut Reader, &mut Analyzer<'_>) -> Result<&'static str>;
 
-const HANDLERS: [(&str, Handler); 25] = [
+pub(crate) const HANDLERS: [(&str, Handler); 25] = [
     ("CREATE TABLE", |change, reader, analyzer| {
         change.create_table(reader, analyzer, false)
     }),
@@ -114,10 +112,7 @@ impl Change<'_> {
         schema: &Schema,
         zone: &Zone,
     ) -> Result<Option<Vec<String>>> {
-        let handlers = match schema.dialect() {
-            Dialect::Postgres => &HANDLERS[..],
-            Dialect::Mysql => mysql::HANDLERS,
-        };
+        let handlers = schema.dialect().handlers();
         let Some((_, handler)) = handlers.iter().find(|(words, _)| reader.take(words)) else {
             return Ok(None);
         };
@@ -139,14 +134,14 @@ impl Change<'_> {
     }
 
     /// An analyzer for what the schema stores, in which the columns of `table` are visible.
-    fn analyzer(&self, table: Option<&Table>) -> Result<Analyzer<'_>> {
+    pub fn analyzer(&self, table: Option<&Table>) -> Result<Analyzer<'_>> {
         let mut analyzer = Analyzer::new(&self.schema, self.zone, Destination::Schema, Vec::new());
         table.map(|table| analyzer.enter_table(table)).transpose()?;
         Ok(analyzer)
     }
 
     /// Makes an error a notice, if the statement has IF EXISTS or IF NOT EXISTS.
-    fn excuse(&mut self, is_excused: bool, error: Error) -> Result<()> {
+    pub fn excuse(&mut self, is_excused: bool, error: Error) -> Result<()> {
         if !is_excused {
             return Err(error);
         }
@@ -155,7 +150,7 @@ impl Change<'_> {
     }
 
     /// Fails if a table, a view or an index has this name in SQLite, where case does not count.
-    fn check_free(&self, name: &str, is_temporary: bool) -> Result<()> {
+    pub fn check_free(&self, name: &str, is_temporary: bool) -> Result<()> {
         let is_table = self
             .schema
             .get(name)
@@ -175,7 +170,7 @@ impl Change<'_> {
         }
     }
 
-    fn draft(&self, table: &Table) -> Result<Draft> {
+    pub fn draft(&self, table: &Table) -> Result<Draft> {
         if table.view.is_some() || table.is_virtual {
             return Err(Error::new(
                 state::WRONG_OBJECT_TYPE,
@@ -183,9 +178,7 @@ impl Change<'_> {
             ));
         }
         let mut indexes = Vec::from_iter(self.schema.indexes_of(&table.name).cloned());
-        if self.schema.dialect() == crate::Dialect::Mysql {
-            crate::mysql::definitions::sort_keys(table, &mut indexes);
-        }
+        self.schema.dialect().sort_keys(table, &mut indexes);
         Ok(Draft {
             table: table.clone(),
             indexes,
@@ -194,7 +187,7 @@ impl Change<'_> {
     }
 
     /// The draft of a table by its name in SQLite.
-    fn draft_of(&self, name: &str) -> Result<Draft> {
+    pub fn draft_of(&self, name: &str) -> Result<Draft> {
         let missing = || {
             Error::new(
                 state::UNDEFINED_TABLE,
@@ -205,7 +198,7 @@ impl Change<'_> {
     }
 
     /// Adds a step that starts with a verb and a quoted name.
-    fn step(&mut self, verb: &str, name: &str, rest: &str) {
+    pub fn step(&mut self, verb: &str, name: &str, rest: &str) {
         self.steps
             .push(format!("{verb} {} {rest}", quoted(name)).trim_end().to_owned());
     }

@@ -5,9 +5,9 @@
 //! renamed, so the views and foreign keys that use the table stay as they are.
 
 use super::{Change, Draft};
-use crate::mysql::definitions::sort_keys;
 use crate::schema::{Clause, Column, Index, PRIVATE, Rule, Table};
-use crate::sql::{list, quoted, required, string, unless};
+use crate::sql::{list, quoted, string};
+use crate::tree::{required, unless};
 use orion_sql_types::{Result, state};
 
 fn is_fixed(clause: &&Clause) -> bool {
@@ -55,7 +55,7 @@ fn is_in_place(
 }
 
 /// A step that fails if a row of the table violates one of its foreign keys.
-pub(super) fn check_references(table: &str) -> String {
+pub(crate) fn check_references(table: &str) -> String {
     let message = format!("a row of table \"{table}\" violates a foreign key constraint");
     let failure = unless("parent NOT NULL", state::FOREIGN_KEY_VIOLATION, &message, "NULL");
     format!(
@@ -65,7 +65,7 @@ pub(super) fn check_references(table: &str) -> String {
 }
 
 impl Change<'_> {
-    pub(super) fn create(&mut self, draft: Draft) -> Result<()> {
+    pub(crate) fn create(&mut self, draft: Draft) -> Result<()> {
         self.pins |= draft.table.is_temporary;
         self.steps.push(draft.table.to_sql());
         self.replace_indexes(&draft.table.name, &[], &draft.indexes)?;
@@ -73,7 +73,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    pub(super) fn redefine(&mut self, draft: Draft) -> Result<()> {
+    pub(crate) fn redefine(&mut self, draft: Draft) -> Result<()> {
         let Draft {
             table: old, indexes, ..
         } = self.draft_of(&draft.table.name)?;
@@ -121,13 +121,13 @@ impl Change<'_> {
         let added = draft.indexes.iter().filter(|index| !kept.contains(index));
         let unique_order = |mut indexes: Vec<Index>| {
             indexes.retain(|index| index.is_unique);
-            sort_keys(&draft.table, &mut indexes);
-            indexes
+            self.schema
+                .dialect()
+                .sort_keys(&draft.table, &mut indexes)
+                .then_some(indexes)
         };
         let created = Vec::from_iter(kept.iter().chain(added).cloned());
-        if self.schema.dialect() == crate::Dialect::Mysql
-            && unique_order(created) != unique_order(draft.indexes.clone())
-        {
+        if unique_order(created) != unique_order(draft.indexes.clone()) {
             kept.retain(|index| !index.is_unique);
         }
         kept
@@ -165,7 +165,7 @@ impl Change<'_> {
                 let default = column
                     .clause(&Rule::Default)
                     .map_or("NULL", |clause| &clause.expression);
-                sql = Some(required(name, &column.name, sql.as_deref().unwrap_or(default)));
+                sql = Some(required(name, &column.name, sql.as_deref().unwrap_or(default)).to_string());
             }
             sql.filter(|_| column.clause(&Rule::Generated).is_none())
                 .map(|sql| (quoted(&column.name), sql))
@@ -220,7 +220,7 @@ impl Change<'_> {
     }
 
     /// Within a transaction, Orion applies this pragma to DROP TABLE alone, which then deletes no other rows.
-    pub(super) fn drop_sparing_references(&mut self, table: &str) {
+    pub(crate) fn drop_sparing_references(&mut self, table: &str) {
         self.steps.push("PRAGMA foreign_keys = OFF".to_owned());
         self.step("DROP TABLE", table, "");
         self.steps.push("PRAGMA foreign_keys = ON".to_owned());

@@ -2,7 +2,7 @@
 
 use super::definitions::{self, BINARY, CASELESS, key_name};
 use crate::analyze::table_columns;
-use crate::catalog::{Content, Entry};
+use crate::postgres::catalog::{Content, Entry};
 use crate::schema::{Column, Index, Role, Rule, Schema, Table};
 use orion_sql_types::mysql::{Class, Name};
 use serde_json::{Value, json};

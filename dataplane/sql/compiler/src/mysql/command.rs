@@ -3,7 +3,6 @@
 use super::lexer::Lexer;
 use super::script::variable;
 use super::syntax::is_among;
-use crate::Dialect;
 use crate::reader::{self, Reader, syntax};
 use orion_sql_types::{Error, Result, Value, state};
 use sqlparser::ast::{self, Expr};
@@ -85,7 +84,7 @@ impl Command {
             return Ok(Command::Empty);
         };
         if is_among(first, "SELECT") && !words.any(|word| is_among(word, "FROM (")) {
-            return Ok(reader::read_in(Dialect::Mysql, text, constants).unwrap_or(Command::Sql));
+            return Ok(reader::read_in(&crate::Mysql, text, constants).unwrap_or(Command::Sql));
         }
         if is_among(first, "CREATE ALTER DROP RENAME TRUNCATE")
             && !is_among(second, "DATABASE SCHEMA TEMPORARY")
@@ -95,7 +94,7 @@ impl Command {
         if !is_among(first, FIRST_WORDS) || is_among(second, "TEMPORARY") {
             return Ok(Command::Sql);
         }
-        reader::read_in(Dialect::Mysql, text, command)
+        reader::read_in(&crate::Mysql, text, command)
     }
 }
 
@@ -254,7 +253,7 @@ fn constants(reader: &mut Reader) -> Result<Command> {
             value => Ok((
                 alias
                     .transpose()?
-                    .map_or(crate::analyze::label_of(&expr, &text), |it| it.value),
+                    .map_or(super::analyze::label_of(&expr, &text), |it| it.value),
                 value,
             )),
         }

@@ -44,12 +44,12 @@ pub(crate) fn is_required(table: &Table, key: &Index) -> bool {
     key.predicate.is_none() && key.columns().is_some_and(|names| names.iter().all(is_required))
 }
 
-pub(super) fn collation(ty: Type) -> Option<&'static str> {
+pub(crate) fn collation(ty: Type) -> Option<&'static str> {
     let name = if ty.traits.is_caseless { CASELESS } else { BINARY };
     matches!(ty.class(), Class::Text | Class::Other).then_some(name)
 }
 
-pub(super) fn table_collation(table: &Table) -> &'static str {
+pub(crate) fn table_collation(table: &Table) -> &'static str {
     if table.extras.is_caseless {
         CASELESS
     } else {
@@ -57,7 +57,7 @@ pub(super) fn table_collation(table: &Table) -> &'static str {
     }
 }
 
-pub(super) fn column_type(column: &Column) -> String {
+pub(crate) fn column_type(column: &Column) -> String {
     match column.ty.traits.name {
         Some(Name::Enum) => format!(
             "enum({})",
@@ -68,12 +68,12 @@ pub(super) fn column_type(column: &Column) -> String {
 }
 
 /// The text of a default, a check or a generated column. That of another dialect stays as it is.
-pub(super) fn source(clause: &Clause) -> &str {
+pub(crate) fn source(clause: &Clause) -> &str {
     clause.source.as_ref().unwrap_or(&clause.expression)
 }
 
 /// A default as `information_schema` has it, and whether it is computed.
-pub(super) fn default(column: &Column) -> Option<(String, bool)> {
+pub(crate) fn default(column: &Column) -> Option<(String, bool)> {
     let text = source(column.clause(&Rule::Default)?);
     Some(match text.strip_prefix('(').and_then(|it| it.strip_suffix(')')) {
         Some(expression) => (expression.to_owned(), true),
@@ -137,7 +137,7 @@ fn key(key: &Index) -> String {
     format!("  {head} ({})", Vec::from_iter(parts).join(","))
 }
 
-pub(super) fn create(schema: &Schema, table: &Table) -> String {
+pub(crate) fn create(schema: &Schema, table: &Table) -> String {
     let names = |names: &[String]| crate::sql::list(names.iter().map(|it| quoted(it)));
     if let Some(view) = &table.view {
         let columns = Vec::from_iter(table.columns.iter().map(|it| it.name.clone()));

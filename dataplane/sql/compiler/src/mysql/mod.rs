@@ -2,12 +2,15 @@
 //!
 //! `lexer` and `syntax` read the text, and `script` splits it into statements. `command` recognizes those
 //! that concern only the connection. All others are [translated](translate) by the same analyzer as
-//! PostgreSQL's, with the rules in `analyze::mysql` and `define::mysql`. `show` turns SHOW into a query of
+//! PostgreSQL's, with the rules in `analyze` and `define`. `show` turns SHOW into a query of
 //! `catalog`.
 
+pub(crate) mod analyze;
 pub(crate) mod catalog;
 mod command;
+pub(crate) mod define;
 pub(crate) mod definitions;
+pub(crate) mod dialect;
 pub(crate) mod lexer;
 mod script;
 mod show;
@@ -21,7 +24,7 @@ use crate::analyze::{Analyzer, Destination};
 use crate::define::Change;
 use crate::long_insert::LongInsert;
 use crate::reader::{self, Reader};
-use crate::{Dialect, Plan, Schema, statement};
+use crate::{Plan, Schema, statement};
 use orion_sql_types::{Error, Result, Type, Zone, state};
 
 /// The tag of a change of the schema, before which MySQL commits the open transaction.
@@ -52,12 +55,12 @@ pub struct Modes {
 pub fn translate(text: &str, schema: &Schema, modes: Modes, slots: &[Option<Type>]) -> Result<Plan> {
     let zone = Zone::default();
     let query = show::query(text, schema)?;
-    let long = LongInsert::of(Dialect::Mysql, text);
+    let long = LongInsert::of(&crate::Mysql, text);
     let text = query
         .as_ref()
         .or(long.as_ref().map(|long| &long.text))
         .map_or(text, String::as_str);
-    let (plan, steps) = reader::read_in(Dialect::Mysql, text, |reader| {
+    let (plan, steps) = reader::read_in(&crate::Mysql, text, |reader| {
         let mut analyzer = Analyzer::new(schema, &zone, Destination::Statement, slots.to_vec());
         (analyzer.source, analyzer.modes) = (text, modes);
         analyzer.later_rows = long.as_ref().map_or(&[], |long| &long.rows);
@@ -105,7 +108,7 @@ fn rows(reader: &mut Reader, analyzer: &mut Analyzer<'_>) -> Result<Vec<String>>
             analyzer.plan.tag = "SELECT";
             let mut rows = analyzer.query(query)?;
             if let Some(limit) = analyzer.modes.select_limit.filter(|_| rows.limit.is_empty()) {
-                rows.limit = format!(" LIMIT {limit}");
+                rows.limit = crate::tree::sql!(" LIMIT {}", limit.to_string());
             }
             Ok(vec![analyzer.result(rows)?])
         }

@@ -26,7 +26,7 @@ pub enum Slot {
 }
 
 /// The name of a variable as [`Slot::Variable`] has it.
-pub(super) fn variable(lexeme: &[u8]) -> String {
+pub(crate) fn variable(lexeme: &[u8]) -> String {
     let name = match lexeme {
         [b'@', b'`' | b'\'' | b'"', ..] => [b"@".to_vec(), unquoted(&lexeme[1..])].concat(),
         _ => lexeme

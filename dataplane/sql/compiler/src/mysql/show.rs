@@ -2,9 +2,9 @@
 
 use super::lexer::{Lexer, quoted, string};
 use super::syntax::is_among;
+use crate::Schema;
 use crate::reader::{self, Reader};
 use crate::sql::list;
-use crate::{Dialect, Schema};
 use orion_sql_types::{Error, Result};
 
 /// The words after SHOW, the relation, and each column of the result with its source. `{}` is the database.
@@ -37,7 +37,7 @@ const SHOWS: [(&str, &str, &str); 17] = [
 ];
 
 /// The query that stands for a statement, if it is one of these.
-pub(super) fn query(text: &str, schema: &Schema) -> Result<Option<String>> {
+pub(crate) fn query(text: &str, schema: &Schema) -> Result<Option<String>> {
     let mut words = Lexer::new(text.as_bytes()).map(|it| &text[it.1]);
     let (first, second) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
     let explains = is_among(
@@ -45,13 +45,13 @@ pub(super) fn query(text: &str, schema: &Schema) -> Result<Option<String>> {
         "SELECT INSERT REPLACE UPDATE DELETE WITH ( ANALYZE FORMAT",
     );
     if is_among(first, "SHOW") || (is_among(first, "DESCRIBE DESC EXPLAIN") && !explains) {
-        return reader::read_in(Dialect::Mysql, text, |reader| show(reader, schema)).map(Some);
+        return reader::read_in(&crate::Mysql, text, |reader| show(reader, schema)).map(Some);
     }
     Ok(None)
 }
 
 /// Reads LIKE or WHERE, and returns a WHERE clause or nothing.
-pub(super) fn filter(reader: &mut Reader, column: &str) -> Result<String> {
+pub(crate) fn filter(reader: &mut Reader, column: &str) -> Result<String> {
     Ok(match reader.take_any(&["LIKE", "WHERE"]) {
         Some("LIKE") => format!(
             "WHERE {} LIKE {}",

@@ -161,9 +161,15 @@ impl Schema {
     }
 
     pub(crate) fn dialect(&self) -> Dialect {
-        self.database
-            .as_ref()
-            .map_or(Dialect::Postgres, |_| Dialect::Mysql)
+        match self.database {
+            Some(_) => &crate::Mysql,
+            None => &crate::Postgres,
+        }
+    }
+
+    /// The rows of the catalog's relations.
+    pub(crate) fn catalog(&self) -> &[Arc<str>] {
+        self.catalog.get_or_init(|| self.dialect().catalog_rows(self))
     }
 
     pub(crate) fn database(&self) -> &str {
@@ -195,10 +201,7 @@ impl Schema {
             .find(|key| key.is_unique && is_listed(key))?;
         Some((
             self.split(&key.table).1.to_owned(),
-            match self.dialect() {
-                Dialect::Postgres => self.split(&key.name).1.to_owned(),
-                Dialect::Mysql => crate::mysql::definitions::key_name(&key).to_owned(),
-            },
+            self.dialect().key_name(self, &key).to_owned(),
         ))
     }
 

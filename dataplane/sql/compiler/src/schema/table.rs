@@ -534,6 +534,12 @@ impl Clause {
         })
     }
 
+    pub fn uses_clock(&self) -> bool {
+        super::tokens::words(&self.expression)
+            .iter()
+            .any(|word| word == "'now'")
+    }
+
     pub fn is_private(&self) -> bool {
         self.name.as_ref().is_some_and(|name| name.starts_with(PRIVATE))
     }

@@ -6,9 +6,9 @@ mod keys;
 
 pub(crate) use columns::collated;
 
-use super::drop::depends;
-use super::{Change, Draft, Handler};
 use crate::analyze::{Analyzer, Rows};
+use crate::define::drop::depends;
+use crate::define::{Change, Draft, Handler};
 use crate::mysql::DEFINITION as TAG;
 use crate::mysql::definitions::key_name;
 use crate::reader::Reader;
@@ -26,7 +26,7 @@ const STORAGE_OPTIONS: [&str; 12] = [
     "PACK_KEYS", "DELAY_KEY_WRITE", "STATS_PERSISTENT", "STATS_AUTO_RECALC",
 ];
 
-pub(super) const HANDLERS: &[(&str, Handler)] = &[
+pub(crate) const HANDLERS: &[(&str, Handler)] = &[
     ("CREATE TABLE", |it, reader, analyzer| {
         it.mysql_create(reader, analyzer).map(|()| TAG)
     }),
@@ -236,7 +236,7 @@ impl Change<'_> {
             Some(old) if let Some(view) = self.views_on(&old.name, None).first() => {
                 return Err(depends(&self.schema, &name, view));
             }
-            Some(old) if sql.contains(&format!("{} AS _", quoted(&old.name))) => {
+            Some(old) if sql.reads(&old.name) => {
                 return Err(depends(&self.schema, &name, &name));
             }
             Some(_) => self.step("DROP VIEW", &name, ""),

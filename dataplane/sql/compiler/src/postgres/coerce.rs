@@ -1,7 +1,11 @@
 //! Converts an expression to another type, and finds the type that several have in common.
 
-use super::{Analyzer, Origin, Typed};
-use crate::sql::{list, string, unless};
+use crate::analyze::{Analyzer, Origin, Typed};
+use crate::schema::Column;
+use crate::sql::literal;
+use crate::tree::Node;
+use crate::tree::unless;
+use crate::tree::{Part, Sql, sql};
 use orion_sql_types::cast::{self, Context};
 use orion_sql_types::{Base, Error, Result, Shape, Type, Value, array, raw, state, text};
 
@@ -10,7 +14,7 @@ fn is_named_oid(ty: Type) -> bool {
 }
 
 /// The type that CASE, UNION and the like give to values of these types.
-pub(super) fn common_type(types: &[Type], construct: &str) -> Result<Type> {
+pub(crate) fn common_type(types: &[Type], construct: &str) -> Result<Type> {
     let is_implicit = |from, to| cast::context(from, to) == Some(Context::Implicit);
     let mut known = types.iter().filter(|ty| !ty.is(Base::Unknown));
     let mut common = *known.next().unwrap_or(&Base::Text.ty());
@@ -33,7 +37,7 @@ pub(super) fn common_type(types: &[Type], construct: &str) -> Result<Type> {
 
 impl Analyzer<'_> {
     /// Calls a function of `orion-sql-types` whose arguments have their types already.
-    pub(super) fn runtime(&mut self, name: &str, arguments: &[Typed], result: Type) -> Typed {
+    pub(crate) fn runtime(&mut self, name: &str, arguments: &[Typed], result: Type) -> Typed {
         let types = || arguments.iter().map(|argument| argument.ty).chain([result]);
         arguments
             .iter()
@@ -45,12 +49,7 @@ impl Analyzer<'_> {
                 call = format!("{call} @{}", self.zone.name());
             }
         }
-        let call = string(&call);
-        let arguments = arguments.iter().map(|argument| &argument.sql);
-        Typed::new(
-            format!("pg({})", list([&call].into_iter().chain(arguments))),
-            result,
-        )
+        Typed::new(crate::tree::call(&call, arguments), result)
     }
 
     fn note_format(&mut self, from: Type, to: Type) {
@@ -58,8 +57,8 @@ impl Analyzer<'_> {
         self.plan.formats_intervals |= from.base == Base::Interval && is_text;
     }
 
-    pub(super) fn parameter(&self, index: usize) -> Typed {
-        let sql = format!("?{}", index + 1);
+    pub(crate) fn parameter(&self, index: usize) -> Typed {
+        let sql = Sql::of(Node::Parameter(index));
         match self.parameters[index] {
             Some(ty) => Typed {
                 stored: ty.is(Base::Numeric).then(|| nearest(&sql)),
@@ -72,11 +71,9 @@ impl Analyzer<'_> {
         }
     }
 
-    pub(crate) fn coerce(&mut self, value: Typed, to: Type, context: Context) -> Result<Typed> {
+    pub(crate) fn postgres_convert(&mut self, value: Typed, to: Type, context: Context) -> Result<Typed> {
         let from = value.ty;
-        if self.is_mysql() {
-            return self.mysql_convert(value, to);
-        }
+
         if from == to {
             return Ok(value);
         }
@@ -135,7 +132,7 @@ impl Analyzer<'_> {
         let converted = match from.scalar().is_some_and(Base::is_integer) && to == Base::Numeric.ty() {
             true => Typed {
                 stored: Some(value.sql.clone()),
-                ..Typed::new(format!("CAST({} AS TEXT)", value.sql), to)
+                ..Typed::new(sql!("CAST({} AS TEXT)", value.sql), to)
             },
             false => self.runtime(
                 if context == Context::Explicit {
@@ -193,7 +190,7 @@ impl Analyzer<'_> {
         let (text, oid) = (name.sql.clone(), self.call(&format!("to_{to}"), vec![name])?.sql);
         Ok(Typed::new(
             unless(
-                &format!("{oid} IS NULL AND {text} NOT NULL"),
+                &sql!("{} IS NULL AND {} NOT NULL", oid, text),
                 state,
                 &message,
                 &oid,
@@ -204,7 +201,7 @@ impl Analyzer<'_> {
 
     /// Makes a literal or a parameter that has met no type a text.
     pub(crate) fn settled(&mut self, value: Typed) -> Result<Typed> {
-        if value.ty.is(Base::Unknown) && !self.is_mysql() {
+        if value.ty.is(Base::Unknown) && !self.rules().types_literals {
             self.first_type(value, Base::Text.ty())
         } else {
             Ok(value)
@@ -212,10 +209,7 @@ impl Analyzer<'_> {
     }
 
     /// Converts values to their common type.
-    pub(super) fn unify(&mut self, values: Vec<Typed>, construct: &str) -> Result<Vec<Typed>> {
-        if self.is_mysql() {
-            return self.mysql_branches(values);
-        }
+    pub(crate) fn postgres_unify(&mut self, values: Vec<Typed>, construct: &str) -> Result<Vec<Typed>> {
         let ty = common_type(
             &values.iter().map(|value| value.ty).collect::<Vec<_>>(),
             construct,
@@ -229,10 +223,7 @@ impl Analyzer<'_> {
             .collect()
     }
 
-    pub(crate) fn as_boolean(&mut self, value: Typed, construct: &str) -> Result<Typed> {
-        if self.is_mysql() {
-            return self.mysql_truth(value);
-        }
+    pub(crate) fn postgres_truth(&mut self, value: Typed, construct: &str) -> Result<Typed> {
         if !value.ty.is(Base::Bool) && !value.ty.is(Base::Unknown) {
             let ty = value.ty.plain().sql_name();
             let message = format_args!("argument of {construct} must be type boolean, not type {ty}");
@@ -241,8 +232,24 @@ impl Analyzer<'_> {
         self.coerce(value, Base::Bool.ty(), Context::Implicit)
     }
 
+    pub(crate) fn postgres_assign(&mut self, value: Typed, column: &Column) -> Result<Sql> {
+        let ty = column.ty;
+        if cast::context(value.ty, ty).is_none_or(|context| context == Context::Explicit) {
+            let (name, ty, given) = (&column.name, ty.plain().sql_name(), value.ty.plain().sql_name());
+            let message = format_args!("column \"{name}\" is of type {ty} but expression is of type {given}");
+            return Err(Error::new(state::DATATYPE_MISMATCH, message));
+        }
+        let value = self.coerce(value, ty, Context::Assignment)?;
+        Ok(match value.value() {
+            _ if !ty.is(Base::Numeric) => value.sql,
+            Some(Value::Null) => value.sql,
+            Some(constant) => literal(&cast::store(raw(constant), ty)?).sql(),
+            None => self.runtime("_store", &[value], ty).sql,
+        })
+    }
+
     /// The SQL of a value as an element of an array's JSON.
-    pub(super) fn element_sql(&mut self, value: &Typed) -> String {
+    pub(crate) fn element_sql(&mut self, value: &Typed) -> Sql {
         match value.ty.scalar() {
             Some(base) if array::is_converted(base) => {
                 self.runtime("_cast", std::slice::from_ref(value), Base::Text.ty())
@@ -250,12 +257,12 @@ impl Analyzer<'_> {
             }
             Some(base) if base.is_whole() => value.sql.clone(),
             // SQLite would embed the text of a nested call of its JSON functions as JSON.
-            _ => format!("({} || '')", value.sql),
+            _ => sql!("({} || '')", value.sql),
         }
     }
 
     /// The value of such an element.
-    pub(super) fn of_element(&mut self, sql: String, ty: Type) -> Typed {
+    pub(crate) fn of_element(&mut self, sql: Sql, ty: Type) -> Typed {
         match ty.scalar() {
             Some(base) if array::is_converted(base) => {
                 self.runtime("_cast", &[Typed::new(sql, Base::Text.ty())], ty)
@@ -268,12 +275,12 @@ impl Analyzer<'_> {
     pub(crate) fn convert_output(&mut self, value: Typed) -> Result<Typed> {
         match value.ty {
             ty if ty.base == Base::Record => Err(Error::unsupported("a record as a column of the result")),
-            ty if is_named_oid(ty) && !self.is_mysql() => {
+            ty if is_named_oid(ty) && !self.rules().types_literals => {
                 let (oid, name) = (
                     value.sql.clone(),
                     self.coerce(value, Base::Text.ty(), Context::Explicit)?.sql,
                 );
-                Ok(Typed::new(format!("({oid} || ' ' || {name})"), ty))
+                Ok(Typed::new(sql!("({} || ' ' || {})", oid, name), ty))
             }
             _ => self.settled(value),
         }
@@ -281,6 +288,6 @@ impl Analyzer<'_> {
 }
 
 /// The integer or the float that is nearest to a `numeric`.
-pub(super) fn nearest(sql: &str) -> String {
-    format!("pg('_nearest numeric numeric', {sql})")
+pub(crate) fn nearest(sql: &Sql) -> Sql {
+    crate::tree::call("_nearest numeric numeric", [sql])
 }

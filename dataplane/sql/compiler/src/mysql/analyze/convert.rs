@@ -4,7 +4,10 @@ use super::aggregate::has_average;
 use super::{integer, text_of};
 use crate::analyze::{Analyzer, Destination, Typed};
 use crate::schema::Column;
-use crate::sql::{list, literal, string};
+use crate::sql::literal;
+use crate::tree::Node;
+use crate::tree::list;
+use crate::tree::{Part, Sql, sql};
 use crate::{Assigned, Effect};
 use orion_sql_types::mysql::{self, Class, Name, Strictness};
 use orion_sql_types::{Base, Error, Result, Type, Value, raw, state};
@@ -13,7 +16,7 @@ use orion_sql_types::{Base, Error, Result, Type, Value, raw, state};
 ///
 /// COLLATE prevails over a column, and a column over a coercible text. Among equals, the binary collation
 /// prevails.
-pub(super) fn common_text<'t>(types: impl Iterator<Item = &'t Type> + Clone) -> Type {
+pub(crate) fn common_text<'t>(types: impl Iterator<Item = &'t Type> + Clone) -> Type {
     let texts = types
         .filter(|it| matches!(it.class(), Class::Text | Class::Json))
         .map(|it| it.traits);
@@ -28,14 +31,14 @@ pub(super) fn common_text<'t>(types: impl Iterator<Item = &'t Type> + Clone) -> 
 }
 
 /// The type of a text that CAST, CONVERT or COLLATE makes. It counts as much as a column.
-pub(super) fn cast_text() -> Type {
+pub(crate) fn cast_text() -> Type {
     let mut ty = Class::Text.ty();
     ty.traits.is_coercible = false;
     ty
 }
 
 /// The type that CASE, UNION and the like give to values of these types.
-pub(in crate::analyze) fn common_type(types: &[Type]) -> Result<Type> {
+pub(crate) fn common_type(types: &[Type]) -> Result<Type> {
     let known = types.iter().filter(|it| it.class() != Class::Null);
     let all = |test: &dyn Fn(&Type) -> bool| known.clone().all(test);
     let Some(&first) = known.clone().next() else {
@@ -80,6 +83,20 @@ pub(in crate::analyze) fn common_type(types: &[Type]) -> Result<Type> {
     }
 }
 
+/// Gives the operands of IN, BETWEEN or CASE one collation. MySQL chooses it for all of them together,
+/// and not for each pair.
+pub(crate) fn share_collation(value: &mut Typed, others: &mut [Typed]) {
+    if value.ty.class() != Class::Text {
+        return;
+    }
+    let types = others.iter().chain([&*value]).map(|it| &it.ty);
+    let common = common_text(types.filter(|it| it.class() == Class::Text)).traits;
+    let operands = others.iter_mut().chain([value]);
+    for text in operands.filter(|it| it.ty.class() == Class::Text) {
+        text.ty.traits.is_caseless = common.is_caseless;
+    }
+}
+
 fn refusal(from: Type, to: Type) -> Error {
     match from.base {
         Base::Record => Error::new(state::CARDINALITY_VIOLATION, "Operand should contain 1 column(s)"),
@@ -93,20 +110,6 @@ fn refusal(from: Type, to: Type) -> Error {
 }
 
 impl Analyzer<'_> {
-    /// Gives the operands of IN, BETWEEN or CASE one collation. MySQL chooses it for all of them together,
-    /// and not for each pair.
-    pub(in crate::analyze) fn share_collation(&self, value: &mut Typed, others: &mut [Typed]) {
-        if !self.is_mysql() || value.ty.class() != Class::Text {
-            return;
-        }
-        let types = others.iter().chain([&*value]).map(|it| &it.ty);
-        let common = common_text(types.filter(|it| it.class() == Class::Text)).traits;
-        let operands = others.iter_mut().chain([value]);
-        for text in operands.filter(|it| it.ty.class() == Class::Text) {
-            text.ty.traits.is_caseless = common.is_caseless;
-        }
-    }
-
     fn strictness(&self) -> Strictness {
         match self.plan.effect == Effect::Writes
             || (self.destination == Destination::Schema && self.source.is_empty())
@@ -117,30 +120,26 @@ impl Analyzer<'_> {
     }
 
     /// Calls a function of `orion-sql-types` whose arguments have their types already.
-    pub(super) fn helper(&self, name: &str, arguments: &[Typed], result: Type) -> Typed {
+    pub(crate) fn helper(&self, name: &str, arguments: &[Typed], result: Type) -> Typed {
         let types = arguments.iter().map(|argument| argument.ty).chain([result]);
         let mark = if self.strictness() == Strictness::Strict {
             " !"
         } else {
             ""
         };
-        let call = string(&(types.fold(name.to_owned(), |call, ty| format!("{call} {ty}")) + mark));
-        let arguments = arguments.iter().map(|argument| &argument.sql);
-        Typed::new(
-            format!("pg({})", list([&call].into_iter().chain(arguments))),
-            result,
-        )
+        let call = types.fold(name.to_owned(), |call, ty| format!("{call} {ty}")) + mark;
+        Typed::new(crate::tree::call(&call, arguments), result)
     }
 
     /// Converts a value where an expression needs another type. Only a CAST reads a binary string as text.
-    pub(in crate::analyze) fn mysql_convert(&mut self, value: Typed, to: Type) -> Result<Typed> {
+    pub(crate) fn mysql_convert(&mut self, value: Typed, to: Type) -> Result<Typed> {
         match (value.ty.class(), to.class()) {
             (Class::Binary | Class::Other, Class::Text) => Err(refusal(value.ty, to)),
             _ => self.mysql_cast(value, to),
         }
     }
 
-    pub(super) fn mysql_cast(&mut self, mut value: Typed, to: Type) -> Result<Typed> {
+    pub(crate) fn mysql_cast(&mut self, mut value: Typed, to: Type) -> Result<Typed> {
         let (from, class) = (value.ty, to.class());
         if from.base == Base::Record || !from.converts_to(class) {
             return Err(refusal(from, to));
@@ -163,18 +162,18 @@ impl Analyzer<'_> {
         let (sql, stored) = match (from.class(), class) {
             // A column of SQLite would keep its own collation.
             (Class::Text, Class::Text) if from.traits.is_caseless && !to.traits.is_caseless => {
-                (format!("({} COLLATE BINARY)", value.sql), None)
+                (sql!("({})", value.sql.collate("BINARY")), None)
             }
             _ if keeps_form => (value.sql, value.stored.filter(|_| class == Class::Decimal)),
             (Class::Integer, Class::Decimal) if to == Class::Decimal.ty().with_places(Some(0)) => {
-                (format!("CAST({} AS TEXT)", value.sql), Some(value.sql))
+                (sql!("CAST({} AS TEXT)", value.sql), Some(value.sql))
             }
             (Class::Decimal, Class::Double)
-                if let Some(rest) = value.sql.strip_prefix("pg('_my__average ") =>
+                if let Node::Call(parts) = value.sql.node()
+                    && parts[0].to_string().starts_with("'_my__average ") =>
             {
-                let arguments = rest.split_once('\'').map_or(rest, |it| it.1);
                 (
-                    format!("pg('_my__real_average numeric int8 float8'{arguments}"),
+                    crate::tree::call("_my__real_average numeric int8 float8", &parts[1..]),
                     None,
                 )
             }
@@ -194,7 +193,7 @@ impl Analyzer<'_> {
     }
 
     /// Converts a value to a class, with the places and the collation that it has.
-    pub(super) fn as_class(&mut self, value: Typed, class: Class) -> Result<Typed> {
+    pub(crate) fn as_class(&mut self, value: Typed, class: Class) -> Result<Typed> {
         let (from, mut to) = (value.ty, class.ty());
         if from.class() == class && class != Class::Other {
             let mut ty = to.with_places(from.places());
@@ -215,13 +214,8 @@ impl Analyzer<'_> {
     }
 
     /// Makes texts of the binary literals and parameters among values, if those have a text from a table.
-    pub(super) fn prefer_text(&mut self, values: &mut [Typed]) -> Result<()> {
-        let uses_table = |it: &Typed| {
-            it.sql
-                .split('\'')
-                .step_by(2)
-                .any(|it| it.contains('"') || it.contains(".c"))
-        };
+    pub(crate) fn prefer_text(&mut self, values: &mut [Typed]) -> Result<()> {
+        let uses_table = |value: &Typed| value.sql.facts().scopes != 0;
         let has = |class: Class| {
             values
                 .iter()
@@ -236,19 +230,19 @@ impl Analyzer<'_> {
     }
 
     /// Makes a value an integer, a decimal or a double.
-    pub(super) fn as_number(&mut self, value: Typed) -> Result<Typed> {
+    pub(crate) fn as_number(&mut self, value: Typed) -> Result<Typed> {
         let class = Some(value.ty.class()).filter(|it| it.is_number());
         self.as_class(value, class.unwrap_or(Class::Double))
     }
 
     /// A negative value is an error, where MySQL has one too or a number that SQLite cannot hold.
-    pub(super) fn as_unsigned(&mut self, value: Typed) -> Result<Typed> {
+    pub(crate) fn as_unsigned(&mut self, value: Typed) -> Result<Typed> {
         let mut ty = Class::Integer.ty();
         ty.traits.is_unsigned = true;
         self.mysql_convert(value, ty)
     }
 
-    pub(in crate::analyze) fn mysql_truth(&mut self, value: Typed) -> Result<Typed> {
+    pub(crate) fn mysql_truth(&mut self, value: Typed) -> Result<Typed> {
         match value.ty.base {
             Base::Bool => Ok(value),
             _ => {
@@ -258,13 +252,13 @@ impl Analyzer<'_> {
         }
     }
 
-    pub(super) fn mysql_unify(&mut self, values: Vec<Typed>) -> Result<Vec<Typed>> {
+    pub(crate) fn mysql_unify(&mut self, values: Vec<Typed>) -> Result<Vec<Typed>> {
         let ty = common_type(&Vec::from_iter(values.iter().map(|it| it.ty)))?;
         values.into_iter().map(|it| self.mysql_convert(it, ty)).collect()
     }
 
     /// Gives the branches of a CASE one type. Each decimal keeps its own places.
-    pub(in crate::analyze) fn mysql_branches(&mut self, values: Vec<Typed>) -> Result<Vec<Typed>> {
+    pub(crate) fn mysql_branches(&mut self, values: Vec<Typed>) -> Result<Vec<Typed>> {
         let ty = common_type(&Vec::from_iter(values.iter().map(|it| it.ty)))?;
         let branch = |value| match ty.class() {
             Class::Decimal => Ok(Typed {
@@ -277,7 +271,7 @@ impl Analyzer<'_> {
     }
 
     /// Returns the SQL of what a column stores for a value.
-    pub(in crate::analyze) fn mysql_assign(&mut self, mut value: Typed, column: &Column) -> Result<String> {
+    pub(crate) fn mysql_assign(&mut self, mut value: Typed, column: &Column) -> Result<Sql> {
         let (from, to) = (value.ty, column.ty);
         let is_bits = from.class() == Class::Binary && to.traits.name == Some(Name::Bit);
         if from.base == Base::Record
@@ -287,7 +281,7 @@ impl Analyzer<'_> {
             return Err(refusal(from, to));
         }
         let assigned = value.value().cloned().map(Assigned::Constant);
-        let assigned = assigned.or(super::parameter_of(&value).map(Assigned::Parameter));
+        let assigned = assigned.or(value.sql.parameter().map(Assigned::Parameter));
         match self.plan.assigned.iter_mut().find(|it| it.0 == column.name) {
             Some(earlier) => earlier.1 = Assigned::Unknown,
             None => self
@@ -304,7 +298,7 @@ impl Analyzer<'_> {
             return Ok(self.helper("_my__member", &[value, members, name], to).sql);
         }
         Ok(match value.value() {
-            Some(constant) => literal(&mysql::assign(raw(constant), from, to, &column.name)?),
+            Some(constant) => literal(&mysql::assign(raw(constant), from, to, &column.name)?).sql(),
             None if from.class() == Class::Integer && to == Name::BigInt.ty() => value.sql,
             None => self.helper("_my__assign", &[value, name], to).sql,
         })

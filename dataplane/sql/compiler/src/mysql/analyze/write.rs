@@ -1,6 +1,7 @@
 //! INSERT, REPLACE, UPDATE and DELETE.
 
-use super::is_random;
+use crate::tree::{Part, Sql, sql};
+
 use crate::analyze::compare::any_of;
 use crate::analyze::query::with_clause;
 use crate::analyze::scope::{Relation, read_column};
@@ -10,7 +11,8 @@ use crate::analyze::{Analyzer, Rows, Typed};
 use crate::mysql::definitions::keys;
 use crate::reader::{name_of, parts_of, unsupported};
 use crate::schema::{Column, Rule, Table};
-use crate::sql::{list, quoted, required, string};
+use crate::sql::{quoted, string};
+use crate::tree::{list, required};
 use crate::{Counting, Effect, Number};
 use orion_sql_types::mysql::TALLY;
 use orion_sql_types::{Error, Result, Value, state};
@@ -20,13 +22,7 @@ use sqlparser::ast::{
 };
 
 /// The name of the relation from which `VALUES(column)` reads. A client's names are in lower case.
-pub(super) const INSERTED: &str = "VALUES";
-
-/// The SQL for a required column that has no default and gets no value.
-pub(in crate::analyze) fn implicit_default(column: &Column) -> Result<String> {
-    let message = format_args!("Field '{}' doesn't have a default value", column.name);
-    (column.extras.members.first().map(|it| string(it))).ok_or_else(|| Error::new(state::NO_DEFAULT, message))
-}
+pub(crate) const INSERTED: &str = "VALUES";
 
 fn column_of(assignment: &Assignment) -> Result<&ObjectName> {
     match &assignment.target {
@@ -43,21 +39,21 @@ fn position_of(table: &Table, name: &ObjectName) -> Result<usize> {
 /// The new values of a row.
 struct Changes {
     /// The quoted name and the SQL of each column.
-    values: Vec<(String, String)>,
+    values: Vec<(String, Sql)>,
     /// The SQL of whether any of them differs from the old one.
-    differs: String,
+    differs: Sql,
 }
 
 impl Changes {
     /// The list after SET, which also counts the row.
-    fn to_sql(&self) -> String {
+    fn to_sql(&self) -> Sql {
         list(
             self.values
                 .iter()
                 .enumerate()
                 .map(|(index, (name, sql))| match index {
-                    0 => format!("{name} = {TALLY}({}, {sql})", self.differs),
-                    _ => format!("{name} = {sql}"),
+                    0 => sql!("{} = {}({}, {})", name, TALLY, self.differs, sql),
+                    _ => sql!("{} = {}", name, sql),
                 }),
         )
     }
@@ -90,7 +86,7 @@ impl<'a> Analyzer<'a> {
             other => return Err(unsupported("the statement", other)),
         };
         self.plan.tag = tag;
-        let sql = with_clause(&self.all_shared(with)) + &sql;
+        let sql = format!("{}{sql}", with_clause(&self.all_shared(with)));
         Ok(match self.plan.counting {
             Counting::Update | Counting::Upsert | Counting::Replace => {
                 vec![format!("SELECT {TALLY}()"), sql, format!("SELECT {TALLY}()")]
@@ -99,25 +95,34 @@ impl<'a> Analyzer<'a> {
         })
     }
 
+    /// The SQL for a required column that has no default and gets no value.
+    pub(crate) fn mysql_implicit_default(&self, column: &Column) -> Result<Sql> {
+        let message = format_args!("Field '{}' doesn't have a default value", column.name);
+        let first = column.extras.members.first();
+        first
+            .map(|member| string(member).sql())
+            .ok_or_else(|| Error::new(state::NO_DEFAULT, message))
+    }
+
     /// The SQL for an AUTO_INCREMENT column of a new row. NULL and zero ask for the next number.
-    pub(in crate::analyze) fn mysql_number(&mut self, value: Typed, column: &Column) -> Result<String> {
-        let parameter = super::parameter_of(&value);
-        let sql = self.assign(value, column)?;
+    pub(crate) fn mysql_number(&mut self, value: Typed, column: &Column) -> Result<Sql> {
+        let parameter = value.sql.parameter();
+        let (is_constant, sql) = (value.value().is_some(), self.assign(value, column)?);
         let (number, sql) = match parameter {
-            _ if sql == "NULL" || (sql == "0" && !self.modes.keeps_zero) => {
-                (Number::Generated, "NULL".to_owned())
+            _ if sql == "NULL".sql() || (sql == "0".sql() && !self.modes.keeps_zero) => {
+                (Number::Generated, sql!("NULL"))
             }
-            _ if self.modes.keeps_zero || sql.parse::<i64>().is_ok() => (Number::Given, sql),
+            _ if self.modes.keeps_zero || is_constant => (Number::Given, sql),
             _ => (
                 parameter.map_or(Number::Given, Number::Parameter),
-                format!("nullif({sql}, 0)"),
+                sql!("nullif({}, 0)", sql),
             ),
         };
         self.plan.numbers.push(number);
         Ok(sql)
     }
 
-    fn mysql_insert(&mut self, insert: &Insert) -> Result<String> {
+    fn mysql_insert(&mut self, insert: &Insert) -> Result<Sql> {
         let TableObject::TableName(name) = &insert.table else {
             return Err(unsupported("the statement", insert));
         };
@@ -185,17 +190,19 @@ impl<'a> Analyzer<'a> {
             .find(|it| it.numbering.is_some())
             .filter(|_| !is_told);
         self.plan.sets_references = true;
-        Ok(format!(
-            "INSERT INTO {} ({}) {source}{conflict}{}",
+        Ok(sql!(
+            "INSERT INTO {} ({}) {}{}{}",
             quoted(&table.name),
             list(positions.iter().map(|at| quoted(&table.columns[*at].name))),
+            source,
+            conflict,
             numbered
-                .map(|it| format!(" RETURNING {}", quoted(&it.name)))
+                .map(|it| sql!(" RETURNING {}", quoted(&it.name)))
                 .unwrap_or_default()
         ))
     }
 
-    fn mysql_conflict(&mut self, insert: &Insert, table: &Table, name: &str) -> Result<String> {
+    fn mysql_conflict(&mut self, insert: &Insert, table: &Table, name: &str) -> Result<Sql> {
         let prefix = format!("{}.", quoted(&table.name));
         let changes = match &insert.on {
             None if insert.replace_into => {
@@ -215,14 +222,14 @@ impl<'a> Analyzer<'a> {
                     .columns
                     .iter()
                     .filter(|it| it.clause(&Rule::Generated).is_none());
-                let values = stored.map(|it| (quoted(&it.name), format!("excluded.{}", quoted(&it.name))));
+                let values = stored.map(|it| (quoted(&it.name), sql!("excluded.{}", quoted(&it.name))));
                 changes(values.collect(), &prefix)
             }
             None if insert.ignore => {
                 self.plan.counting = Counting::Ignore;
-                return Ok(" ON CONFLICT DO NOTHING".to_owned());
+                return Ok(sql!(" ON CONFLICT DO NOTHING"));
             }
-            None => return Ok(String::new()),
+            None => return Ok(Sql::default()),
             Some(OnInsert::DuplicateKeyUpdate(assignments)) => {
                 self.plan.counting = Counting::Upsert;
                 self.enter_target(table, &table.name.to_ascii_lowercase())?;
@@ -247,25 +254,26 @@ impl<'a> Analyzer<'a> {
         };
         let changes = changes.to_sql();
         let targets = self.conflict_targets(table).into_iter();
-        Ok(targets
-            .map(|target| format!(" ON CONFLICT{target} DO UPDATE SET {changes}"))
-            .collect())
+        Ok(Sql::joined(
+            "",
+            targets.map(|target| sql!(" ON CONFLICT{} DO UPDATE SET {}", target, changes)),
+        ))
     }
 
     /// The targets of an upsert, in the order in which SQLite must test them. If the new row conflicts with
     /// several rows, MySQL updates that of its first key. The last target is empty, and stands for any key.
-    fn conflict_targets(&self, table: &Table) -> Vec<String> {
+    fn conflict_targets(&self, table: &Table) -> Vec<Sql> {
         let mut targets = Vec::new();
         for key in keys(self.schema, table).iter().filter(|key| key.is_unique) {
-            let predicate = key.predicate.as_ref().map(|part| format!(" WHERE {}", part.sql));
+            let predicate = key.predicate.as_ref().map(|part| sql!(" WHERE {}", part.sql));
             let parts = list(key.parts.iter().map(|part| &part.sql));
-            let target = format!(" ({parts}){}", predicate.unwrap_or_default());
+            let target = sql!(" ({}){}", parts, predicate.unwrap_or_default());
             if !targets.contains(&target) {
                 targets.push(target);
             }
         }
         targets.pop();
-        targets.push(String::new());
+        targets.push(Sql::default());
         targets
     }
 
@@ -276,7 +284,7 @@ impl<'a> Analyzer<'a> {
             return Err(Error::new(state::UNDEFINED_COLUMN, message));
         }
         let sorts = self.exprs(order.iter().map(|term| &term.expr))?;
-        match sorts.iter().any(|value| super::parameter_of(value).is_some()) {
+        match sorts.iter().any(|value| value.sql.parameter().is_some()) {
             true => Err(Error::unsupported(
                 "a parameter or a variable as the order of a write",
             )),
@@ -307,7 +315,7 @@ impl<'a> Analyzer<'a> {
             let mut sql = match is_default(&assignment.value) && column.numbering.is_none() {
                 _ if is_asked_for && column.numbering.is_some() && self.plan.counting == Counting::Upsert => {
                     self.plan.numbers.push(Number::Updated);
-                    format!("{prefix}{}", quoted(&column.name))
+                    sql!("{}{}", prefix, quoted(&column.name))
                 }
                 true => self.default(table, position)?,
                 false => {
@@ -321,7 +329,7 @@ impl<'a> Analyzer<'a> {
             let is_foreign =
                 |it: &crate::schema::Clause| it.reference().is_some() && it.mentions(&column.name);
             self.plan.sets_references |= table.clauses().any(is_foreign);
-            let (scope, new) = (self.scope(), read_column(column, false, format!("({sql})")));
+            let (scope, new) = (self.scope(), read_column(column, false, sql!("({})", sql)));
             let Some(relation) = scope.relations.iter_mut().find(|it| it.name == name) else {
                 continue;
             };
@@ -332,7 +340,7 @@ impl<'a> Analyzer<'a> {
                 .filter(|it| it.is_named(&column.name) && it.value.sql == old);
             for field in unqualified.chain([&mut relation.columns[position]]) {
                 // A second use would compute another value.
-                match is_random(&sql) {
+                match sql.is_volatile() {
                     true => field.name.clear(),
                     false => {
                         field.value = Typed {
@@ -351,14 +359,14 @@ impl<'a> Analyzer<'a> {
             if changes.values.iter().all(|it| it.0 != name) {
                 let places = Value::Integer(column.ty.places().unwrap_or(0).into());
                 let now = self.mysql_call("now", vec![Typed::constant(places, super::integer(0).ty)])?;
-                let sql = format!("iif({}, {}, {prefix}{name})", changes.differs, now.sql);
+                let sql = sql!("iif({}, {}, {}{})", changes.differs, now.sql, prefix, name);
                 changes.values.push((name, sql));
             }
         }
         Ok(changes)
     }
 
-    fn mysql_update(&mut self, update: &Update) -> Result<String> {
+    fn mysql_update(&mut self, update: &Update) -> Result<Sql> {
         self.plan.counting = Counting::Update;
         if update.table.joins.is_empty() && update.limit.is_none() {
             let (table, name) = self.named_target(&update.table)?;
@@ -369,12 +377,12 @@ impl<'a> Analyzer<'a> {
                 .mysql_changes(table, &name, &format!("{target}."), &update.assignments)?
                 .to_sql();
             // Only with FROM does SQLite compute all new values first.
-            let from = if changes.contains("SELECT ") {
+            let from = if changes.facts().has_query {
                 " FROM (SELECT 1)"
             } else {
                 ""
             };
-            return Ok(format!("UPDATE {target} SET {changes}{from}{filter}"));
+            return Ok(sql!("UPDATE {} SET {}{}{}", target, changes, from, filter));
         }
         let selection = Selection {
             from: std::slice::from_ref(&update.table),
@@ -397,29 +405,34 @@ impl<'a> Analyzer<'a> {
                 .any(|it| other.iter().any(|name| it.is_named(name))),
         })?;
         let mut changes = self.mysql_changes(table, &name, &prefix, &update.assignments)?;
-        let mut items = vec![format!("{prefix}_rowid_ AS id")];
+        let mut items = vec![sql!("{}_rowid_ AS id", prefix)];
         let values = changes.values.iter_mut().map(|it| &mut it.1);
         for (sql, number) in values.chain([&mut changes.differs]).zip(1..) {
-            items.push(format!(
-                "{} AS c{number}",
-                std::mem::replace(sql, format!("_new.c{number}"))
+            items.push(sql!(
+                "{} AS c{}",
+                std::mem::replace(sql, sql!("_new.c{}", number)),
+                number
             ));
         }
         let (target, items) = (quoted(&table.name), list(items));
-        Ok(format!(
-            "UPDATE {target} SET {} FROM (SELECT {items}{rest}) AS _new WHERE {target}._rowid_ = _new.id",
-            changes.to_sql()
+        Ok(sql!(
+            "UPDATE {} SET {} FROM (SELECT {}{}) AS _new WHERE {}._rowid_ = _new.id",
+            target,
+            changes.to_sql(),
+            items,
+            rest,
+            target
         ))
     }
 
-    fn mysql_delete(&mut self, delete: &Delete) -> Result<String> {
+    fn mysql_delete(&mut self, delete: &Delete) -> Result<Sql> {
         let (FromTable::WithFromKeyword(from) | FromTable::WithoutKeyword(from)) = &delete.from;
         let (wanted, from) = match (&delete.tables[..], &from[..], &delete.using) {
             ([], [only], None) if delete.limit.is_none() => {
                 let (table, name) = self.named_target(only)?;
                 self.enter_target(table, &name)?;
                 self.write_order(&delete.order_by)?;
-                return Ok(format!(
+                return Ok(sql!(
                     "DELETE FROM {}{}",
                     quoted(&table.name),
                     self.filter(delete.selection.as_ref())?
@@ -444,9 +457,11 @@ impl<'a> Analyzer<'a> {
             limit: delete.limit.as_ref(),
         };
         let (table, _, prefix, rest) = self.select_rows(&selection, &|relation| relation.name == wanted)?;
-        Ok(format!(
-            "DELETE FROM {} WHERE _rowid_ IN (SELECT {prefix}_rowid_{rest})",
-            quoted(&table.name)
+        Ok(sql!(
+            "DELETE FROM {} WHERE _rowid_ IN (SELECT {}_rowid_{})",
+            quoted(&table.name),
+            prefix,
+            rest
         ))
     }
 
@@ -456,43 +471,43 @@ impl<'a> Analyzer<'a> {
         &mut self,
         selection: &Selection<'_>,
         is_target: &dyn Fn(&Relation) -> bool,
-    ) -> Result<(&'a Table, String, String, String)> {
-        let mut rest = format!(" FROM {}", self.from(selection.from)?);
+    ) -> Result<(&'a Table, String, String, Sql)> {
+        let mut rest = sql!(" FROM {}", self.from(selection.from)?);
         rest += &self.filter(selection.filter)?;
         let (schema, relations) = (self.schema, &self.scope().relations);
         let target = match Vec::from_iter(relations.iter().filter(|it| is_target(it)))[..] {
             [only] => (only.table.as_ref().and_then(|it| schema.get(it)))
-                .zip(only.rowid.as_ref())
+                .zip(only.prefix.as_ref())
                 .map(|it| (it, only)),
             _ => None,
         };
-        let Some(((table, rowid), relation)) = target.filter(|it| it.0.0.position("_rowid_").is_none())
+        let Some(((table, prefix), relation)) = target.filter(|it| it.0.0.position("_rowid_").is_none())
         else {
             return Err(Error::unsupported(
                 "a write whose target is not exactly one of its tables",
             ));
         };
-        let (name, prefix) = (relation.name.clone(), rowid.trim_end_matches("rowid").to_owned());
+        let (name, prefix) = (relation.name.clone(), prefix.clone());
         if relations.len() > 1 {
             if selection.limit.is_some() || !selection.order.is_empty() {
                 let message = "Incorrect usage of ORDER BY or LIMIT in a write with several tables";
                 return Err(Error::new(state::WRONG_USAGE, message));
             }
-            rest += &format!(" GROUP BY {prefix}_rowid_");
+            rest += &sql!(" GROUP BY {}_rowid_", prefix);
         }
         let sorts = self.write_order(selection.order)?;
         rest += &ordered(Rows::default(), &sorts, selection.order, self.dialect)?.rest;
         if let Some(limit) = selection.limit {
-            rest += &format!(" LIMIT {}", self.count(limit, "LIMIT", "-1")?);
+            rest += &sql!(" LIMIT {}", self.count(limit, "LIMIT", "-1")?);
         }
         Ok((table, name, prefix, rest))
     }
 }
 
-fn changes(values: Vec<(String, String)>, prefix: &str) -> Changes {
-    let differs = |(name, sql): &(String, String)| match is_random(sql) {
-        true => "1".to_owned(),
-        false => format!("({prefix}{name} COLLATE BINARY IS NOT {sql})"),
+fn changes(values: Vec<(String, Sql)>, prefix: &str) -> Changes {
+    let differs = |(name, sql): &(String, Sql)| match sql.is_volatile() {
+        true => sql!("1"),
+        false => sql!("({}{} COLLATE BINARY IS NOT {})", prefix, name, sql),
     };
     Changes {
         differs: any_of(&Vec::from_iter(values.iter().map(differs))),

@@ -4,14 +4,14 @@
 //! a whole item of an outermost SELECT without tables.
 
 use super::call::{function_name, plain_arguments};
-use super::{Analyzer, Destination, Field, Typed};
 use crate::SessionCall;
+use crate::analyze::{Analyzer, Destination, Field, Typed};
 use orion_sql_types::cast::Context;
 use orion_sql_types::{Base, Result, Value};
 use sqlparser::ast::{Expr, FunctionArguments};
 
 /// The types of the arguments and of the result. A text stands in for `void`.
-pub(super) fn signature(name: &str, arguments: usize) -> Option<(&'static [Base], Base)> {
+pub(crate) fn signature(name: &str, arguments: usize) -> Option<(&'static [Base], Base)> {
     let result = match name.strip_suffix("_shared").unwrap_or(name) {
         "pg_advisory_lock" | "pg_advisory_xact_lock" => Base::Text,
         "pg_try_advisory_lock" | "pg_try_advisory_xact_lock" | "pg_advisory_unlock" => Base::Bool,
@@ -33,7 +33,7 @@ pub(super) fn signature(name: &str, arguments: usize) -> Option<(&'static [Base]
 
 impl Analyzer<'_> {
     /// If the item is such a call, adds its arguments before the other `items`, and returns a place for its result.
-    pub(super) fn session_call(&mut self, expr: &Expr, items: &mut Vec<Field>) -> Result<Option<Typed>> {
+    pub(crate) fn session_call(&mut self, expr: &Expr, items: &mut Vec<Field>) -> Result<Option<Typed>> {
         let is_outermost =
             self.depth == 1 && self.plan.tag == "SELECT" && self.destination == Destination::Statement;
         let (Expr::Function(call), true) = (expr, is_outermost) else {

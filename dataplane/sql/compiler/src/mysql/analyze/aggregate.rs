@@ -4,27 +4,29 @@ use super::{integer, text_of};
 use crate::analyze::aggregate::Decoration;
 use crate::analyze::compare::check_ordered;
 use crate::analyze::{Analyzer, Typed};
-use crate::sql::list;
+use crate::tree::list;
+use crate::tree::{Part, Sql, sql};
 use orion_sql_types::mysql::{Class, Name};
 use orion_sql_types::{Error, Result, Value};
 
-pub(super) const AGGREGATES: &str = "count sum avg min max group_concat json_arrayagg row_number rank dense_rank \
+pub(crate) const AGGREGATES: &str = "count sum avg min max group_concat json_arrayagg row_number rank dense_rank \
     percent_rank cume_dist ntile lag lead first_value last_value nth_value";
 
 /// Whether a decimal may have more places than its type.
-pub(super) fn has_average(value: &Typed) -> bool {
-    value.ty.class() == Class::Decimal && value.sql.contains("_my__average")
+pub(crate) fn has_average(value: &Typed) -> bool {
+    value.ty.class() == Class::Decimal && value.sql.facts().has_average
 }
 
 impl Decoration {
-    fn call(&self, name: &str, arguments: &str) -> String {
+    fn call(&self, name: &str, arguments: impl Part) -> Sql {
         let distinct = if self.is_distinct { "DISTINCT " } else { "" };
-        format!("{name}({distinct}{arguments}{}){}", self.order, self.after)
+        sql!("{}({}{}{}){}", name, distinct, arguments, self.order, self.after)
+            .noting(|facts| facts.has_count |= name == "count")
     }
 }
 
 impl Analyzer<'_> {
-    pub(in crate::analyze) fn mysql_aggregate(
+    pub(crate) fn mysql_aggregate(
         &mut self,
         name: &str,
         mut arguments: Vec<Typed>,
@@ -47,14 +49,18 @@ impl Analyzer<'_> {
             ("sum", [value]) => self.sum(value.clone(), &decoration),
             ("avg", [value]) => {
                 let count = Typed::new(
-                    format!("nullif({}, 0)", decoration.call("count", &value.sql)),
+                    sql!("nullif({}, 0)", decoration.call("count", &value.sql)),
                     Class::Integer.ty(),
                 );
                 match self.sum(value.clone(), &decoration)? {
                     sum if sum.ty.class() == Class::Double => self.mysql_arithmetic("/", sum, count),
                     sum => {
                         let ty = sum.ty.with_places(sum.ty.places().map(|it| it + 4));
-                        Ok(self.helper("_my__average", &[sum, count], ty))
+                        let average = self.helper("_my__average", &[sum, count], ty);
+                        Ok(Typed::new(
+                            average.sql.noting(|facts| facts.has_average = true),
+                            ty,
+                        ))
                     }
                 }
             }
@@ -77,8 +83,8 @@ impl Analyzer<'_> {
                 let json = self
                     .helper("_my__to_json", std::slice::from_ref(value), Class::Json.ty())
                     .sql;
-                let items = decoration.call("group_concat", &format!("coalesce({json}, 'null'), ', '"));
-                of_class(format!("('[' || {items} || ']')"), Class::Json)
+                let items = decoration.call("group_concat", &sql!("coalesce({}, 'null'), ', '", json));
+                of_class(sql!("('[' || {} || ']')", items), Class::Json)
             }
             ("row_number" | "rank" | "dense_rank", []) => {
                 let mut ty = Class::Integer.ty();
@@ -124,7 +130,7 @@ impl Analyzer<'_> {
             let sum = decoration.call("sum", &value.sql);
             return Ok(Typed {
                 stored: Some(sum.clone()),
-                ..Typed::new(format!("CAST({sum} AS TEXT)"), ty)
+                ..Typed::new(sql!("CAST({} AS TEXT)", sum), ty)
             });
         }
         if decoration.is_distinct {
@@ -138,11 +144,11 @@ impl Analyzer<'_> {
             } else {
                 "pg_fold"
             },
-            ty.plain(),
+            ty.plain().to_string(),
         );
         let value = self.mysql_convert(value, ty)?;
         Ok(Typed::new(
-            decoration.call(name, &format!("'+ {plain} {plain} {plain}', {}", value.sql)),
+            decoration.call(name, &sql!("'+ {} {} {}', {}", plain, plain, plain, value.sql)),
             ty,
         ))
     }

@@ -10,14 +10,15 @@ mod convert;
 mod grouping;
 mod write;
 
-pub(super) use convert::common_type;
-pub(super) use write::implicit_default;
+pub(crate) use convert::{common_type, share_collation};
 
-use super::expr::{not, repeatable, symbol_of};
-use super::scope::only;
-use super::{Analyzer, Field, Typed};
+use crate::analyze::expr::{not, repeatable, symbol_of};
+use crate::analyze::scope::only;
+use crate::analyze::{Analyzer, Field, Typed};
 use crate::mysql::syntax;
 use crate::reader::{name_of, unsupported};
+use crate::tree::Node;
+use crate::tree::Part;
 use convert::cast_text;
 use orion_sql_types::mysql::{Class, Name, Strictness};
 use orion_sql_types::{Base, Error, Result, Type, Value, text};
@@ -33,21 +34,9 @@ fn text_of(text: &str) -> Typed {
     Typed::constant(Value::Text(text.to_owned()), Class::Text.ty())
 }
 
-/// Whether SQL calls RAND or UUID outside its strings.
-fn is_random(sql: &str) -> bool {
-    sql.split('\'')
-        .step_by(2)
-        .any(|it| it.contains("random()") || it.contains("random_uuid()"))
-}
-
-/// The index of the parameter that a value is.
-fn parameter_of(value: &Typed) -> Option<usize> {
-    value.sql.strip_prefix('?')?.parse::<usize>().ok()?.checked_sub(1)
-}
-
 /// Whether a value is a column, and not an expression or a constant.
 fn is_column(value: &Typed) -> bool {
-    value.value().is_none() && !value.sql.starts_with('?') && !value.sql.contains('(')
+    matches!(value.sql.node(), Node::Column(_))
 }
 
 fn integer(integer: i64) -> Typed {
@@ -82,7 +71,7 @@ fn bare(mut expr: &Expr) -> &Expr {
 }
 
 /// The digits of a term of ORDER BY that MySQL takes for a position.
-pub(super) fn position_in(term: &Expr) -> Option<&str> {
+pub(crate) fn position_in(term: &Expr) -> Option<&str> {
     match bare(term) {
         Expr::Value(literal) if let ast::Value::Number(digits, _) = &literal.value => {
             Some(digits.as_str()).filter(|digits| digits.bytes().all(|byte| byte.is_ascii_digit()))
@@ -120,7 +109,7 @@ fn cast_type(data_type: &DataType) -> Result<(Type, Option<i64>)> {
 }
 
 impl Analyzer<'_> {
-    pub(super) fn mysql_expr(&mut self, expr: &Expr) -> Result<Typed> {
+    pub(crate) fn mysql_expr(&mut self, expr: &Expr) -> Result<Typed> {
         match expr {
             Expr::Identifier(name) => self.mysql_name(&name_of(name)),
             Expr::Value(literal) => self.mysql_literal(&literal.value),
@@ -212,7 +201,7 @@ impl Analyzer<'_> {
             Expr::Collate { expr, collation } => {
                 let value = self.expr(expr)?;
                 let mut ty =
-                    crate::define::collated(cast_text(), &collation.to_string().replace(['`', '\''], ""))?;
+                    super::define::collated(cast_text(), &collation.to_string().replace(['`', '\''], ""))?;
                 ty.traits.is_collated = true;
                 self.mysql_convert(value, ty)
             }
@@ -316,7 +305,7 @@ impl Analyzer<'_> {
         }
     }
 
-    pub(super) fn mysql_literal(&mut self, value: &ast::Value) -> Result<Typed> {
+    pub(crate) fn mysql_literal(&mut self, value: &ast::Value) -> Result<Typed> {
         match value {
             ast::Value::SingleQuotedString(text) => Ok(text_of(text)),
             ast::Value::Number(digits, _) => number(digits),
@@ -400,9 +389,9 @@ impl Analyzer<'_> {
         }
     }
 
-    pub(super) fn mysql_labels(&mut self, select: &Select) {
+    pub(crate) fn mysql_labels(&mut self, select: &Select) {
         let is_computed = |item: &SelectItem| matches!(item, SelectItem::UnnamedExpr(it) if !matches!(it, Expr::Identifier(_) | Expr::CompoundIdentifier(_)));
-        if self.is_mysql() && select.projection.iter().any(is_computed) {
+        if select.projection.iter().any(is_computed) {
             let source = self
                 .source
                 .get(select.select_token.0.span.start.column as usize..);
@@ -411,7 +400,7 @@ impl Analyzer<'_> {
     }
 
     /// Names the item of a result list with this index.
-    pub(super) fn mysql_item(
+    pub(crate) fn mysql_item(
         &mut self,
         index: usize,
         expr: &Expr,
@@ -423,9 +412,16 @@ impl Analyzer<'_> {
         let mut columns = scope.relations.iter().flat_map(|it| &it.columns);
         let column = columns.find(|it| is_name && it.value.sql == value.sql);
         // A column of a subquery keeps its spelling.
-        let own = column
-            .filter(|it| !it.value.sql.contains('"'))
-            .map(|it| it.name.clone());
+        let is_derived = |column: &&Field| {
+            scope.relations.iter().any(|relation| {
+                relation.table.is_none()
+                    && relation
+                        .columns
+                        .iter()
+                        .any(|own| own.value.sql == column.value.sql)
+            })
+        };
+        let own = column.filter(is_derived).map(|column| column.name.clone());
         let label = || label_of(expr, scope.labels.get(index).map_or("", String::as_str));
         let (name, table) = (
             alias.or(own).unwrap_or_else(label),

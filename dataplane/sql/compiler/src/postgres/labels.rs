@@ -1,10 +1,10 @@
 //! The name that PostgreSQL gives a column of a result that has no alias.
 
-use super::expr::trim_name;
+use crate::analyze::expr::trim_name;
 use crate::reader::{name_of, parts_of, type_of};
 use sqlparser::ast::{AccessExpr, Expr, SelectItem, SetExpr};
 
-pub(super) fn label(expr: &Expr) -> String {
+pub(crate) fn label(expr: &Expr) -> String {
     strong(expr)
         .or_else(|| weak(expr))
         .unwrap_or_else(|| "?column?".to_owned())

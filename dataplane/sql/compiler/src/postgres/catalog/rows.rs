@@ -9,7 +9,7 @@ use orion_sql_types::{Base, Shape, Type};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
-pub(super) const RELATIONS: [(&str, &str); 6] = [
+pub(crate) const RELATIONS: [(&str, &str); 6] = [
     ("_schemas", "oid oid, name name"),
     (
         "_relations",
@@ -51,64 +51,59 @@ const KNOWN_OIDS: [(&str, u32); 5] = [
 ];
 
 /// The rows of each of the [`RELATIONS`].
-pub(crate) fn rows(schema: &Schema) -> &[Arc<str>] {
-    schema.catalog.get_or_init(|| {
-        if schema.dialect() == crate::Dialect::Mysql {
-            return crate::mysql::catalog::rows(schema);
-        }
-        let mut rows = Rows {
-            schema,
-            relations: Vec::new(),
-            columns: Vec::new(),
-            indexes: Vec::new(),
-            constraints: Vec::new(),
-        };
-        for (name, number) in ENTRIES
-            .keys()
-            .filter(|name| !name.starts_with('_'))
-            .zip(FIRST_CATALOG_OID..)
-        {
-            let (namespace, short) = name.split_once('.').unwrap_or((CATALOG, name));
-            let oid = KNOWN_OIDS
-                .iter()
-                .find(|it| it.0 == *name)
-                .map_or(number, |it| it.1);
-            rows.relations.push(json!([
-                oid,
-                short,
-                rows.namespace(namespace),
-                "v",
-                name,
-                null,
-                0,
-                0,
-                0,
-                0,
-                0,
-                0
-            ]));
-        }
-        schema
-            .tables
-            .values()
-            .filter(|table| !schema.is_shadow(table))
-            .for_each(|table| rows.table(table));
-        let named = SCHEMAS
-            .into_iter()
-            .chain(schema.namespaces.iter().map(|(name, oid)| (name.as_str(), *oid)));
-        let schemas = named.map(|(name, oid)| json!([oid, name])).collect();
-        let all = [
-            schemas,
-            rows.relations,
-            rows.columns,
-            rows.indexes,
-            rows.constraints,
-            Type::all().map(type_row).collect(),
-        ];
-        all.into_iter()
-            .map(|rows| Value::Array(rows).to_string().into())
-            .collect()
-    })
+pub(crate) fn rows(schema: &Schema) -> Vec<Arc<str>> {
+    let mut rows = Rows {
+        schema,
+        relations: Vec::new(),
+        columns: Vec::new(),
+        indexes: Vec::new(),
+        constraints: Vec::new(),
+    };
+    for (name, number) in ENTRIES
+        .keys()
+        .filter(|name| !name.starts_with('_'))
+        .zip(FIRST_CATALOG_OID..)
+    {
+        let (namespace, short) = name.split_once('.').unwrap_or((CATALOG, name));
+        let oid = KNOWN_OIDS
+            .iter()
+            .find(|it| it.0 == *name)
+            .map_or(number, |it| it.1);
+        rows.relations.push(json!([
+            oid,
+            short,
+            rows.namespace(namespace),
+            "v",
+            name,
+            null,
+            0,
+            0,
+            0,
+            0,
+            0,
+            0
+        ]));
+    }
+    schema
+        .tables
+        .values()
+        .filter(|table| !schema.is_shadow(table))
+        .for_each(|table| rows.table(table));
+    let named = SCHEMAS
+        .into_iter()
+        .chain(schema.namespaces.iter().map(|(name, oid)| (name.as_str(), *oid)));
+    let schemas = named.map(|(name, oid)| json!([oid, name])).collect();
+    let all = [
+        schemas,
+        rows.relations,
+        rows.columns,
+        rows.indexes,
+        rows.constraints,
+        Type::all().map(type_row).collect(),
+    ];
+    all.into_iter()
+        .map(|rows| Value::Array(rows).to_string().into())
+        .collect()
 }
 
 fn type_row(ty: Type) -> Value {

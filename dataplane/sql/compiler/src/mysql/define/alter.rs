@@ -6,13 +6,13 @@
 use super::columns::Definition;
 use super::keys::{Key, cannot_drop};
 use super::{Options, TAG, option};
+use crate::Effect;
 use crate::define::columns::require;
 use crate::define::{Change, Draft};
 use crate::mysql::definitions::key_name;
 use crate::reader::{self, Reader, syntax};
 use crate::schema::{Clause, Column, Rule, no_column};
 use crate::sql::{quoted, string};
-use crate::{Dialect, Effect};
 use orion_sql_types::mysql::{Class, Name};
 use orion_sql_types::{Error, Result};
 use sqlparser::ast::{Expr, Ident};
@@ -56,7 +56,7 @@ fn holds_values(old: &Column, new: &Column) -> bool {
 }
 
 impl Change<'_> {
-    pub(super) fn mysql_alter(&mut self, reader: &mut Reader) -> Result<&'static str> {
+    pub(crate) fn mysql_alter(&mut self, reader: &mut Reader) -> Result<&'static str> {
         let path = reader.path()?;
         // A dump has these around its rows.
         if reader.take_any(&["DISABLE KEYS", "ENABLE KEYS"]).is_some() {
@@ -246,7 +246,7 @@ impl Change<'_> {
             let value = analyzer.expr(&Expr::Identifier(Ident::with_quote('`', &old.name)))?;
             draft
                 .conversions
-                .push((old.name.clone(), analyzer.assign(value, &column)?));
+                .push((old.name.clone(), analyzer.assign(value, &column)?.to_string()));
         }
         let is_kept = |it: &&Clause| !it.is_private() && matches!(it.rule, Rule::Check | Rule::Foreign(_));
         column.clauses.extend(old.clauses.iter().filter(is_kept).cloned());
@@ -258,7 +258,7 @@ impl Change<'_> {
         let clauses = draft.table.columns.iter_mut().flat_map(|it| &mut it.clauses);
         for clause in clauses.filter(|it| it.rule == Rule::Check && it.mentions(&old.name)) {
             if let Some(text) = &clause.source {
-                let expr = reader::read_in(Dialect::Mysql, text, Reader::expr)?;
+                let expr = reader::read_in(&crate::Mysql, text, Reader::expr)?;
                 *clause = self.mysql_check(&table, clause.name.as_deref(), &expr, text)?;
             }
         }
@@ -303,7 +303,7 @@ impl Change<'_> {
         self.drop_column(self.draft_of(&table)?, at, false)
     }
 
-    pub(super) fn mysql_rename_to(&mut self, reader: &mut Reader) -> Result<()> {
+    pub(crate) fn mysql_rename_to(&mut self, reader: &mut Reader) -> Result<()> {
         let old = self.draft(self.schema.table(&reader.path()?)?)?.table.name;
         reader.expect("TO")?;
         self.mysql_rename(&old, self.schema.name_of(&reader.path()?)?)

@@ -2,20 +2,17 @@
 
 use super::convert::common_text;
 use super::is_column;
-use crate::analyze::coerce::nearest;
 use crate::analyze::compare::{any_of, keys};
 use crate::analyze::{Analyzer, Typed};
-use crate::sql::list;
+use crate::postgres::coerce::nearest;
+use crate::tree::list;
+use crate::tree::{Part, Sql, sql};
 use orion_sql_types::mysql::{COLLATION, Class, Name};
 use orion_sql_types::{Base, Error, Result, Value};
 
 impl Analyzer<'_> {
     /// The SQL by which two values are compared.
-    pub(in crate::analyze) fn mysql_comparable(
-        &mut self,
-        left: Typed,
-        right: Typed,
-    ) -> Result<(String, String)> {
+    pub(crate) fn mysql_comparable(&mut self, left: Typed, right: Typed) -> Result<(Sql, Sql)> {
         let mut both = [left, right];
         self.prefer_text(&mut both)?;
         let [left, right] = both;
@@ -28,7 +25,7 @@ impl Analyzer<'_> {
         };
         let is_year = types.iter().any(|it| it.traits.name == Some(Name::Year))
             && (is_short(&left) || is_short(&right));
-        let both = |this: &mut Self, key: &dyn Fn(&mut Self, Typed) -> Result<String>| {
+        let both = |this: &mut Self, key: &dyn Fn(&mut Self, Typed) -> Result<Sql>| {
             Ok((key(this, left.clone())?, key(this, right.clone())?))
         };
         let refusal = || {
@@ -53,7 +50,7 @@ impl Analyzer<'_> {
                 // Only beside a column does MySQL read a string as a time.
                 let is_read = |it: &Typed| match it.ty.class() {
                     Class::Time => class == Class::Time || is_column(it),
-                    _ => it.value().is_some() || it.sql.starts_with('?'),
+                    _ => it.value().is_some() || it.sql.parameter().is_some(),
                 };
                 let class = if is_read(&left) && is_read(&right) {
                     Class::Time
@@ -65,7 +62,7 @@ impl Analyzer<'_> {
             _ if has(Class::Date) => both(self, &|this, value| match value.ty.class() {
                 Class::Date => Ok(value.sql),
                 // MySQL may drop the time of such a string.
-                Class::Text if value.value().is_none() && super::parameter_of(&value).is_none() => Err(
+                Class::Text if value.value().is_none() && value.sql.parameter().is_none() => Err(
                     Error::unsupported("a comparison of a date with a computed string without a CAST"),
                 ),
                 _ => {
@@ -82,14 +79,14 @@ impl Analyzer<'_> {
                 } else {
                     "BINARY"
                 };
-                both(self, &|_, value| Ok(format!("{} COLLATE {collation}", value.sql)))
+                both(self, &|_, value| Ok(value.sql.collate(collation)))
             }
             _ => both(self, &|this, value| Ok(this.as_class(value, Class::Binary)?.sql)),
         }
     }
 
     /// A value as an integer or a float, which SQLite compares as MySQL compares doubles.
-    fn number_key(&mut self, value: Typed) -> Result<String> {
+    fn number_key(&mut self, value: Typed) -> Result<Sql> {
         Ok(match value.ty.class() {
             Class::Text if value.ty.converts_to(Class::Double) => {
                 let text = self.as_class(value, Class::Text)?;
@@ -101,16 +98,13 @@ impl Analyzer<'_> {
     }
 
     /// In MySQL's dialect, compares two values of which one is JSON.
-    pub(in crate::analyze) fn mysql_json_test(
+    pub(crate) fn mysql_json_test(
         &mut self,
         operator: &str,
         left: &Typed,
         right: &Typed,
     ) -> Result<Option<Typed>> {
-        if !self.is_mysql()
-            || operator == "IS"
-            || ![left, right].iter().any(|it| it.ty.class() == Class::Json)
-        {
+        if operator == "IS" || ![left, right].iter().any(|it| it.ty.class() == Class::Json) {
             return Ok(None);
         }
         let json = |value: &Typed| match value.ty.class() {
@@ -119,17 +113,17 @@ impl Analyzer<'_> {
             }
             _ => Ok(self.helper("_my__to_json", std::slice::from_ref(value), Class::Json.ty())),
         };
-        let is_equality = Typed::boolean(i32::from(matches!(operator, "=" | "<>")).to_string());
+        let is_equality = Typed::boolean(i32::from(matches!(operator, "=" | "<>")).to_string().sql());
         let order = self.helper(
             "_my__json_order",
             &[json(left)?, json(right)?, is_equality],
             Class::Integer.ty(),
         );
-        Ok(Some(Typed::boolean(format!("({} {operator} 0)", order.sql))))
+        Ok(Some(Typed::boolean(sql!("({} {} 0)", order.sql, operator))))
     }
 
-    pub(super) fn mysql_in(&mut self, mut left: Typed, mut items: Vec<Typed>) -> Result<Typed> {
-        self.share_collation(&mut left, &mut items);
+    pub(crate) fn mysql_in(&mut self, mut left: Typed, mut items: Vec<Typed>) -> Result<Typed> {
+        super::share_collation(&mut left, &mut items);
         if !left.fields.is_empty() {
             let tests = items
                 .into_iter()
@@ -137,14 +131,17 @@ impl Analyzer<'_> {
             return Ok(Typed::boolean(any_of(&tests.collect::<Result<Vec<_>>>()?)));
         }
         // One list for each form in which the value is compared.
-        let mut lists = std::collections::BTreeMap::<String, Vec<String>>::new();
+        let mut lists = Vec::<(Sql, Vec<Sql>)>::new();
         for item in items {
             let (key, item) = self.mysql_comparable(left.clone(), item)?;
-            lists.entry(key).or_default().push(item);
+            match lists.iter_mut().find(|(known, _)| *known == key) {
+                Some((_, items)) => items.push(item),
+                None => lists.push((key, vec![item])),
+            }
         }
         let tests = lists
             .iter()
-            .map(|(key, items)| format!("({key} IN ({}))", list(items)));
+            .map(|(key, items)| sql!("({} IN ({}))", key, list(items)));
         Ok(Typed::boolean(any_of(&Vec::from_iter(tests))))
     }
 }

@@ -3,25 +3,26 @@
 
 use super::aggregate::AGGREGATES;
 use super::convert::{cast_text, common_text};
-use super::{integer, is_random, text_of};
+use super::{integer, text_of};
 use crate::Argument;
-use crate::analyze::call::{Expansion, plain_arguments};
 use crate::analyze::overload::{DEFINITIONS, Definition, Kind};
 use crate::analyze::{Analyzer, Typed};
 use crate::mysql::syntax::is_among;
+use crate::postgres::call::{Expansion, plain_arguments};
 use crate::reader::{name_of, unsupported};
-use crate::sql::list;
+use crate::tree::list;
+use crate::tree::{Part, Sql, sql};
 use orion_sql_types::mysql::Class;
 use orion_sql_types::signature::Pattern;
 use orion_sql_types::{Base, Error, Result, Value};
 use sqlparser::ast::{Expr, Function, FunctionArguments, Interval};
 
-pub(super) const UNITS: &str = "year quarter month week day hour minute second microsecond";
+pub(crate) const UNITS: &str = "year quarter month week day hour minute second microsecond";
 
 const CLOCKS: &str = "now current_timestamp localtime localtimestamp utc_timestamp sysdate";
 
 impl Analyzer<'_> {
-    pub(super) fn mysql_function(&mut self, function: &Function) -> Result<Typed> {
+    pub(crate) fn mysql_function(&mut self, function: &Function) -> Result<Typed> {
         let name = function.name.to_string().to_ascii_lowercase();
         let is_private = name.starts_with('_') && self.expansion.is_none();
         let has_others = !function.within_group.is_empty()
@@ -67,12 +68,12 @@ impl Analyzer<'_> {
         }
     }
 
-    pub(super) fn mysql_call_with(&mut self, name: &str, arguments: &[&Expr]) -> Result<Typed> {
+    pub(crate) fn mysql_call_with(&mut self, name: &str, arguments: &[&Expr]) -> Result<Typed> {
         let arguments = self.exprs(arguments.iter().copied())?;
         self.mysql_call(name, arguments)
     }
 
-    pub(super) fn mysql_call(&mut self, name: &str, mut arguments: Vec<Typed>) -> Result<Typed> {
+    pub(crate) fn mysql_call(&mut self, name: &str, mut arguments: Vec<Typed>) -> Result<Typed> {
         if name == "concat" {
             self.prefer_text(&mut arguments)?;
         }
@@ -82,7 +83,7 @@ impl Analyzer<'_> {
             ("coalesce", 1..) => {
                 let values = self.mysql_unify(arguments)?;
                 Ok(Typed::new(
-                    format!("coalesce({}, NULL)", list(values.iter().map(|it| &it.sql))),
+                    sql!("coalesce({}, NULL)", list(values.iter().map(|it| &it.sql))),
                     values[0].ty,
                 ))
             }
@@ -99,7 +100,7 @@ impl Analyzer<'_> {
                 let values = self.mysql_unify(arguments)?;
                 let function = if name == "least" { "min" } else { "max" };
                 Ok(Typed::new(
-                    format!("{function}({})", list(values.iter().map(Typed::collated))),
+                    sql!("{}({})", function, list(values.iter().map(Typed::collated))),
                     values[0].ty,
                 ))
             }
@@ -110,12 +111,12 @@ impl Analyzer<'_> {
                     Class::Text
                 };
                 let parts = arguments.into_iter().map(|it| Ok(self.as_class(it, class)?.sql));
-                let sql = parts.collect::<Result<Vec<_>>>()?.join(" || ");
+                let sql = Sql::joined(" || ", parts.collect::<Result<Vec<_>>>()?);
                 let mut binary = Class::Binary.ty();
                 binary.traits.is_collated = types.iter().any(|it| it.traits.is_collated);
                 Ok(match class {
-                    Class::Binary => Typed::new(format!("CAST({sql} AS BLOB)"), binary),
-                    _ => Typed::new(format!("({sql} || '')"), common_text(types.iter())),
+                    Class::Binary => Typed::new(sql!("CAST({} AS BLOB)", sql), binary),
+                    _ => Typed::new(sql!("({} || '')", sql), common_text(types.iter())),
                 })
             }
             ("week", 2) if let Some(Value::Integer(mode @ (0 | 3))) = arguments[1].value() => self
@@ -131,6 +132,9 @@ impl Analyzer<'_> {
                 (ty.traits.is_caseless, ty.traits.is_collated) = (flag == "i", true);
                 let text = self.mysql_convert(arguments.remove(0), ty)?;
                 self.mysql_call("_regexp", vec![text, arguments.remove(0)])
+            }
+            ("nullif", 2) if !types[0].class().is_temporal() => {
+                self.null_if_equal(arguments.remove(0), arguments.remove(0))
             }
             ("round", 1) => self.round(name, arguments.remove(0), integer(0)),
             ("round" | "truncate", 2) => self.round(name, arguments.remove(0), arguments.remove(0)),
@@ -203,7 +207,7 @@ impl Analyzer<'_> {
             let is_repeated = |number: usize| definition.body.matches(&format!("?{number}")).count() > 1;
             if (1..)
                 .zip(&arguments)
-                .any(|(number, it)| is_random(&it.sql) && is_repeated(number))
+                .any(|(number, it)| it.sql.is_volatile() && is_repeated(number))
             {
                 return Err(Error::unsupported(format_args!("a random value in {shown}()")));
             }
@@ -232,7 +236,7 @@ impl Analyzer<'_> {
             .for_each(|it| *it = text);
         Ok(match definition.kind {
             Kind::Runtime => self.helper(&name, &arguments, ty),
-            _ => Typed::new(format!("({})", self.fill(&definition.body, &arguments)?), ty),
+            _ => Typed::new(self.defined(definition, &arguments)?, ty),
         })
     }
 
@@ -260,7 +264,7 @@ impl Analyzer<'_> {
         self.as_class(rounded, class)
     }
 
-    pub(super) fn mysql_interval(&mut self, time: &Expr, sign: &str, interval: &Interval) -> Result<Typed> {
+    pub(crate) fn mysql_interval(&mut self, time: &Expr, sign: &str, interval: &Interval) -> Result<Typed> {
         let unit = interval
             .leading_field
             .as_ref()
@@ -301,7 +305,7 @@ impl Analyzer<'_> {
             );
         }
         let count = self.as_class(count, Class::Integer)?;
-        let count = Typed::new(format!("({sign} {})", count.sql), Class::Integer.ty());
+        let count = Typed::new(sql!("({} {})", sign, count.sql), Class::Integer.ty());
         let ty = if is_date && is_daily {
             Class::Date
         } else {

@@ -1,17 +1,19 @@
 //! Calls of functions and operators.
 
-use super::aggregate::Decoration;
-use super::overload::{self, Choice, Kind};
-use super::{Analyzer, Field, Typed};
 use crate::Argument;
+use crate::analyze::aggregate::Decoration;
+use crate::analyze::overload::{self, Choice, Kind};
+use crate::analyze::{Analyzer, Field, Typed};
 use crate::reader::{self, Reader, parts_of, unsupported};
-use crate::sql::list;
+use crate::tree::Volatility;
+use crate::tree::list;
+use crate::tree::{Part, Sql, sql};
 use orion_sql_types::cast::Context;
 use orion_sql_types::{Base, Error, Result, Type, state};
 use sqlparser::ast::{Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, ObjectName};
 
 /// The call whose definition is being analyzed.
-pub(super) struct Expansion {
+pub(crate) struct Expansion {
     pub arguments: Vec<Typed>,
     /// What the aggregates in the definition inherit.
     pub decoration: Option<Decoration>,
@@ -31,7 +33,7 @@ const JSON_FUNCTIONS: [&str; 10] = [
     "jsonb_build_array",
 ];
 
-pub(super) fn function_name(name: &ObjectName) -> Result<String> {
+pub(crate) fn function_name(name: &ObjectName) -> Result<String> {
     match &parts_of(name)[..] {
         [name] => Ok(name.clone()),
         [schema, name] if schema == "pg_catalog" || schema == "information_schema" => Ok(name.clone()),
@@ -39,7 +41,7 @@ pub(super) fn function_name(name: &ObjectName) -> Result<String> {
     }
 }
 
-pub(super) fn plain_arguments(arguments: &[FunctionArg]) -> Result<Vec<&Expr>> {
+pub(crate) fn plain_arguments(arguments: &[FunctionArg]) -> Result<Vec<&Expr>> {
     let plain = arguments.iter().map(|argument| match argument {
         FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Ok(expr),
         other => Err(unsupported("the argument", other)),
@@ -48,7 +50,7 @@ pub(super) fn plain_arguments(arguments: &[FunctionArg]) -> Result<Vec<&Expr>> {
 }
 
 impl Analyzer<'_> {
-    pub(super) fn function(&mut self, function: &Function) -> Result<Typed> {
+    pub(crate) fn function(&mut self, function: &Function) -> Result<Typed> {
         let name = function_name(&function.name)?;
         let is_private = name.starts_with('_') && !name.starts_with("_pg_") && self.expansion.is_none();
         if is_private
@@ -92,9 +94,9 @@ impl Analyzer<'_> {
             }
             ("coalesce", 1..) => {
                 let values = self.unify(arguments, "COALESCE")?;
-                let sql = format!(
+                let sql = sql!(
                     "coalesce({}, NULL)",
-                    crate::sql::list(values.iter().map(|value| &value.sql))
+                    crate::tree::list(values.iter().map(|value| &value.sql))
                 );
                 Ok(Typed::new(sql, values[0].ty))
             }
@@ -115,7 +117,7 @@ impl Analyzer<'_> {
         }
     }
 
-    pub(super) fn arguments(&mut self, name: &str, arguments: &[FunctionArg]) -> Result<Vec<Typed>> {
+    pub(crate) fn arguments(&mut self, name: &str, arguments: &[FunctionArg]) -> Result<Vec<Typed>> {
         let argument = |argument: &FunctionArg| {
             let value = match argument {
                 FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => self.expr(expr)?,
@@ -136,7 +138,7 @@ impl Analyzer<'_> {
         arguments.iter().map(argument).collect()
     }
 
-    pub(super) fn record_to_json(&mut self, record: Typed) -> Result<Typed> {
+    pub(crate) fn record_to_json(&mut self, record: Typed) -> Result<Typed> {
         let mut arguments = Vec::new();
         for Field { name, value, .. } in record.fields {
             let value = if value.ty.is(Base::Record) {
@@ -150,7 +152,7 @@ impl Analyzer<'_> {
         match record.stored {
             _ if record.is_never_null => Ok(json),
             Some(witness) => Ok(Typed::new(
-                format!("iif({witness} IS NULL, NULL, {})", json.sql),
+                sql!("iif({} IS NULL, NULL, {})", witness, json.sql),
                 json.ty,
             )),
             None => Err(Error::unsupported("the whole row of this side of an outer join")),
@@ -158,12 +160,12 @@ impl Analyzer<'_> {
     }
 
     /// Calls a function that is neither an aggregate nor returns a set.
-    pub(super) fn call(&mut self, name: &str, arguments: Vec<Typed>) -> Result<Typed> {
+    pub(crate) fn call(&mut self, name: &str, arguments: Vec<Typed>) -> Result<Typed> {
         let (choice, arguments) = self.resolve(name, arguments)?;
         match choice.definition.kind {
             Kind::Runtime => Ok(self.runtime(name, &arguments, choice.result)),
             Kind::Sqlite => Ok(Typed::new(
-                format!("({})", self.fill(&choice.definition.body, &arguments)?),
+                self.defined(choice.definition, &arguments)?,
                 choice.result,
             )),
             Kind::Macro => {
@@ -182,7 +184,7 @@ impl Analyzer<'_> {
     }
 
     /// Chooses the definition, and converts the arguments to its types.
-    pub(super) fn resolve(&mut self, name: &str, arguments: Vec<Typed>) -> Result<(Choice, Vec<Typed>)> {
+    pub(crate) fn resolve(&mut self, name: &str, arguments: Vec<Typed>) -> Result<(Choice, Vec<Typed>)> {
         let choice = overload::choose(name, &arguments.iter().map(|it| it.ty).collect::<Vec<_>>())?;
         let converted = arguments
             .into_iter()
@@ -193,7 +195,7 @@ impl Analyzer<'_> {
     }
 
     /// Analyzes an expression of a definition, which is in the statement's dialect.
-    pub(super) fn expand(&mut self, body: &str, expansion: Expansion) -> Result<Typed> {
+    pub(crate) fn expand(&mut self, body: &str, expansion: Expansion) -> Result<Typed> {
         let expr = reader::read_in(self.dialect, body, Reader::expr)?;
         let outer = self.expansion.replace(expansion);
         let value = self.expr(&expr);
@@ -201,10 +203,20 @@ impl Analyzer<'_> {
         value
     }
 
+    /// The call of a function whose body is in SQLite's dialect.
+    pub(crate) fn defined(&mut self, definition: &overload::Definition, arguments: &[Typed]) -> Result<Sql> {
+        let sql = sql!("({})", self.fill(&definition.body, arguments)?);
+        Ok(if definition.is_volatile {
+            sql.at_least(Volatility::Volatile)
+        } else {
+            sql
+        })
+    }
+
     /// Fills a body in SQLite's dialect with the arguments.
-    pub(super) fn fill(&mut self, body: &str, arguments: &[Typed]) -> Result<String> {
+    pub(crate) fn fill(&mut self, body: &str, arguments: &[Typed]) -> Result<Sql> {
         let mut pieces = body.split('$');
-        let mut sql = pieces.next().unwrap_or_default().to_owned();
+        let mut sql = pieces.next().sql();
         for piece in pieces {
             let (name, rest) = piece.split_at(piece.bytes().take_while(u8::is_ascii_alphanumeric).count());
             sql += &match (name, name.parse::<usize>()) {
@@ -222,7 +234,7 @@ impl Analyzer<'_> {
     }
 
     /// The columns of a set-returning function, each as an array. An only column may have no name.
-    pub(super) fn arrays(&mut self, name: &str, arguments: Vec<Typed>) -> Result<Vec<Field>> {
+    pub(crate) fn arrays(&mut self, name: &str, arguments: Vec<Typed>) -> Result<Vec<Field>> {
         let (choice, arguments) = self.resolve(name, arguments)?;
         let column = |column: &str| {
             let (name, body) = column.split_once(": ").unwrap_or(("", column));
@@ -251,7 +263,7 @@ impl Analyzer<'_> {
                 .position(|sql| *sql == field.value.sql)
                 .unwrap_or(sets.len());
             sets.extend((index == sets.len()).then(|| field.value.sql.clone()));
-            let sql = format!("({}.value ->> {index})", self.sets_alias());
+            let sql = sql!("({}.value ->> {})", self.sets_alias(), index);
             field.value = self.of_element(sql, field.value.ty.element());
         }
         Ok(if fields.len() == 1 {
@@ -261,14 +273,14 @@ impl Analyzer<'_> {
         })
     }
 
-    pub(super) fn sets_alias(&self) -> String {
+    pub(crate) fn sets_alias(&self) -> String {
         format!("_{}_sets", self.scopes.len())
     }
 }
 
 /// The table function with one row for each position of the longest array.
-pub(super) fn zipped(arrays: &[String]) -> String {
-    format!(
+pub(crate) fn zipped(arrays: &[Sql]) -> Sql {
+    sql!(
         "json_each(pg('_zip {}text', {}))",
         "text ".repeat(arrays.len()),
         list(arrays)

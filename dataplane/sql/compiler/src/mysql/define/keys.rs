@@ -16,7 +16,7 @@ use sqlparser::ast::Expr;
 
 const IMPLICIT: &str = "~";
 
-pub(super) struct Key {
+pub(crate) struct Key {
     name: Option<String>,
     parts: Vec<KeyPart>,
     rule: Rule,
@@ -193,7 +193,7 @@ fn starts_with(index: &Index, columns: &[String]) -> bool {
 impl Change<'_> {
     /// A name in SQLite for an index. A renamed table keeps the names of its indexes, so a prefix may be
     /// taken.
-    pub(super) fn stored_key_name(&self, draft: &Draft, mark: &str, name: &str) -> String {
+    pub(crate) fn stored_key_name(&self, draft: &Draft, mark: &str, name: &str) -> String {
         let table = draft.table.name.replace(['/', '~'], "_");
         let mut names = (0..).map(|count| format!("{table}{}{mark}/{name}", "'".repeat(count)));
         names
@@ -201,7 +201,7 @@ impl Change<'_> {
             .unwrap_or_default()
     }
 
-    pub(super) fn mysql_keys(&self, draft: &mut Draft, mut keys: Vec<Key>) -> Result<()> {
+    pub(crate) fn mysql_keys(&self, draft: &mut Draft, mut keys: Vec<Key>) -> Result<()> {
         // A foreign key may use the others.
         keys.sort_by_key(|key| matches!(key.rule, Rule::Foreign(..)));
         keys.into_iter().try_for_each(|key| self.mysql_key(draft, key))
@@ -266,7 +266,7 @@ impl Change<'_> {
         }
     }
 
-    pub(super) fn mysql_check(
+    pub(crate) fn mysql_check(
         &self,
         table: &Table,
         name: Option<&str>,
@@ -325,7 +325,7 @@ impl Change<'_> {
     }
 
     /// `word` is KEY or UNIQUE.
-    pub(super) fn mysql_create_index(&mut self, reader: &mut Reader, word: &str) -> Result<()> {
+    pub(crate) fn mysql_create_index(&mut self, reader: &mut Reader, word: &str) -> Result<()> {
         let name = Some(reader.name()?);
         skip_options(reader)?;
         reader.expect("ON")?;
@@ -338,7 +338,7 @@ impl Change<'_> {
         self.redefine(draft)
     }
 
-    pub(super) fn mysql_drop_index_on(&mut self, reader: &mut Reader) -> Result<()> {
+    pub(crate) fn mysql_drop_index_on(&mut self, reader: &mut Reader) -> Result<()> {
         let name = reader.name()?;
         reader.expect("ON")?;
         let table = self.schema.table(&reader.path()?)?.clone();
@@ -346,14 +346,14 @@ impl Change<'_> {
         self.drop_key(&table.name, &key.name, false)
     }
 
-    pub(super) fn key_named(&self, table: &Table, name: &str) -> Result<Index> {
+    pub(crate) fn key_named(&self, table: &Table, name: &str) -> Result<Index> {
         let mut keys = keys(&self.schema, table).into_iter();
         keys.find(|it| key_name(it).eq_ignore_ascii_case(name))
             .ok_or_else(|| cannot_drop(name))
     }
 }
 
-pub(super) fn cannot_drop(name: &str) -> Error {
+pub(crate) fn cannot_drop(name: &str) -> Error {
     Error::new(
         state::CANNOT_DROP,
         format_args!("Can't DROP '{name}'; check that column/key exists"),

@@ -2,6 +2,7 @@
 
 use crate::analyze::{Analyzer, Typed};
 use crate::mysql::definitions::is_required;
+use crate::tree::{Part, Sql};
 use sqlparser::ast::{BinaryOperator, Expr, JoinConstraint, JoinOperator, Select};
 
 /// The terms that AND joins.
@@ -20,7 +21,7 @@ fn terms<'e>(condition: &'e Expr, all: &mut Vec<&'e Expr>) {
 impl Analyzer<'_> {
     /// Adds to the groups of the current query the columns that have one value in each: those that equal a
     /// grouped column or a constant, and those of a table with a grouped key.
-    pub(in crate::analyze) fn mysql_determine(&mut self, select: &Select) {
+    pub(crate) fn mysql_determine(&mut self, select: &Select) {
         // Each pair says that the second is determined if the first is.
         let mut pairs = Vec::new();
         let joins = select
@@ -69,17 +70,18 @@ impl Analyzer<'_> {
                 {
                     // A left join determines only the side that may be missing, which is the later one.
                     let relations = &self.scope().relations;
-                    let place = |sql: &str| {
+                    let place = |sql: &Sql| {
                         relations
                             .iter()
-                            .position(|it| it.columns.iter().any(|it| it.value.sql == sql))
+                            .position(|it| it.columns.iter().any(|it| it.value.sql == *sql))
                     };
                     let (first, second) = if place(&left.sql) < place(&right.sql) {
                         (left, right)
                     } else {
                         (right, left)
                     };
-                    let is_fixed = |it: &Typed| holds && (it.value().is_some() || it.sql.starts_with('?'));
+                    let is_fixed =
+                        |it: &Typed| holds && (it.value().is_some() || it.sql.parameter().is_some());
                     self.scope().groups.extend(
                         [&first, &second]
                             .into_iter()

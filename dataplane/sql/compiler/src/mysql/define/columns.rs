@@ -28,7 +28,7 @@ const ALIASES: [(&str, &str); 12] = [
     ("BOOL", "bool"), ("BOOLEAN", "bool"), ("SERIAL", "serial"),
 ];
 
-pub(super) fn check_character_set(name: &str) -> Result<()> {
+pub(crate) fn check_character_set(name: &str) -> Result<()> {
     (is_among(name, CHARACTER_SETS).then_some(()))
         .ok_or_else(|| Error::unsupported(format_args!("the character set {name}")))
 }
@@ -44,7 +44,7 @@ pub(crate) fn collated(mut ty: Type, name: &str) -> Result<Type> {
 }
 
 /// A column with the clauses that its type needs.
-pub(super) fn new_column(name: &str, ty: Type) -> Result<Column> {
+pub(crate) fn new_column(name: &str, ty: Type) -> Result<Column> {
     let mut column = crate::define::columns::new_column(name, ty)?;
     let collation = ty
         .traits
@@ -58,7 +58,7 @@ pub(super) fn new_column(name: &str, ty: Type) -> Result<Column> {
 }
 
 /// A column as the statement has it. Its collation may depend on what follows it.
-pub(super) struct Definition {
+pub(crate) struct Definition {
     pub name: String,
     ty: Type,
     /// Whether it does not take the table's collation.
@@ -203,7 +203,7 @@ fn is_clock(expr: &Expr) -> bool {
 }
 
 impl Change<'_> {
-    pub(super) fn mysql_column(&self, table: &Table, definition: &Definition) -> Result<Column> {
+    pub(crate) fn mysql_column(&self, table: &Table, definition: &Definition) -> Result<Column> {
         let (mut ty, name) = (definition.ty, &definition.name);
         ty.traits.is_caseless = match definition.has_collation {
             true => ty.traits.is_caseless,
@@ -244,7 +244,7 @@ impl Change<'_> {
     }
 
     /// The clause has the default as SHOW CREATE TABLE writes it.
-    pub(super) fn mysql_default(&self, column: &Column, expr: &Expr, text: &str) -> Result<Option<Clause>> {
+    pub(crate) fn mysql_default(&self, column: &Column, expr: &Expr, text: &str) -> Result<Option<Clause>> {
         let (mut analyzer, ty) = (self.analyzer(None)?, column.ty);
         let value = analyzer.expr(expr)?;
         let stored = value
@@ -269,7 +269,7 @@ impl Change<'_> {
     }
 
     /// Applies what depends on the other columns of a draft, which has these columns already.
-    pub(super) fn mysql_complete(
+    pub(crate) fn mysql_complete(
         &self,
         draft: &mut Draft,
         columns: &[Definition],
