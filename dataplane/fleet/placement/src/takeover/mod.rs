@@ -234,8 +234,8 @@ impl Job {
         };
         // An adoption does not wait for the archive, so this is how an heir learns of the takeover. A slow
         // archive must not keep the databases unavailable.
-        self.target.try_to_archive().await;
         let began = Instant::now();
+        self.target.try_to_archive().await;
         self.target
             .chains
             .name_successor(&taking, &self.target.group.name)
