@@ -187,9 +187,11 @@ impl Fleet {
         let groups = Vec::from_iter(reports.iter().map(|group| self.judge(group, &reports)));
         let plan = rebalancer::plan(&groups);
         let interval_ms = self.settings.interval.as_millis() as u64;
+        // The reports may have been read that long ago, which does not make their groups silent.
+        let read_ms = now_ms().saturating_sub(age.as_millis() as u64);
         Ok(admin::Fleet {
             name: self.settings.name.clone(),
-            waiting: rebalancer::waiting(&reports, now_ms(), interval_ms).filter(|_| !plan.is_empty()),
+            waiting: rebalancer::waiting(&reports, read_ms, interval_ms).filter(|_| !plan.is_empty()),
             full_in_days: growth::full_in_days(&groups),
             interval_ms: Some(interval_ms),
             groups,
