@@ -4,7 +4,7 @@
 # It runs as the user 65532, and writes only to its data directory and /tmp.
 
 # The image that compiles. It needs Rust and a C compiler, and for the profile dist also Python and curl.
-ARG BASE_IMAGE=rust:1.95-bookworm
+ARG BASE_IMAGE=rust:1.100-bookworm
 
 FROM $BASE_IMAGE AS build
 # The cargo profile. dist profiles the server and compiles it twice, so release or dev is much faster to build.

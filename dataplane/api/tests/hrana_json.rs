@@ -173,6 +173,7 @@ fn a_reply_is_exactly_this() {
         rows_written: 5,
         query_duration_ms: 0.5,
         more_rows: None,
+        notes: Vec::new(),
     };
     let error = Error {
         message: "no".into(),
@@ -286,7 +287,7 @@ prop_compose! {
             rows_read: counts[1],
             rows_written: counts[2],
             query_duration_ms,
-            more_rows: None,
+            more_rows: None, notes: Vec::new(),
         }
     }
 }

@@ -9,6 +9,7 @@
 //! - Larger blocks for the rollback journal in memory.
 //! - Pages that a reader shares with the node's cache.
 //! - A `VACUUM` that neither reads nor journals the pages that it replaces.
+//! - BEFORE triggers that change the new row, and a function that makes its statement a write.
 //!
 //! The build fails if a new release of SQLite no longer has a line that an [`Addition`] names.
 //!
@@ -205,6 +206,61 @@ const SHARED_PAGES: [Addition; 2] = [
     ),
 ];
 
+/// `src/lib.rs` describes `ASSIGN` and `WRITE`.
+const ROUTINES: [Addition; 9] = [
+    (
+        "\n      pDef = sqlite3FindFunction(db, zId, nFarg, enc, 0);",
+        1,
+        " if( orionCodeFunction(pParse, pExpr, target) ) return target;",
+    ),
+    (
+        "\n        Select *pSelect = sqlite3SelectDup(db, pStep->pSelect, 0);",
+        1,
+        " orionMarkAssignments(pSelect);",
+    ),
+    (
+        "\ncase OP_Param: {           /* out2 */\n  VdbeFrame *pFrame;\n  Mem *pIn;",
+        1,
+        " if( pOp->p3 ){ pFrame = p->pFrame; pIn = &aMem[pOp->p2]; Deephemeralize(pIn); \
+         if( sqlite3VdbeMemCopy(&pFrame->aMem[pOp->p1 + pFrame->aOp[pFrame->pc].p1], pIn) ) goto no_mem; break; }",
+    ),
+    // An INSERT shows such a trigger a missing rowid as NULL, and stores the row that the trigger leaves.
+    (
+        "\n      sqlite3VdbeAddOp2(v, OP_Integer, -1, regCols);",
+        2,
+        " if( orionAssigns(pTrigger, TK_INSERT) ) sqlite3VdbeAddOp2(v, OP_Null, 0, regCols);",
+    ),
+    (
+        "\n      sqlite3VdbeAddOp1(v, OP_MustBeInt, regCols); VdbeCoverage(v);",
+        1,
+        " if( orionAssigns(pTrigger, TK_INSERT) ) sqlite3VdbeChangeToNoop(v, sqlite3VdbeCurrentAddr(v)-1);",
+    ),
+    (
+        "\n        pTab, regCols-pTab->nCol-1, onError, endOfLoop);",
+        1,
+        " if( orionAssigns(pTrigger, TK_INSERT) ) sqlite3VdbeAddOp3(v, OP_Copy, regCols, regRowid, pTab->nNVCol);",
+    ),
+    (
+        "\n      sqlite3VdbeAddOp2(v, OP_Null, 0, regIns);\n    }",
+        1,
+        " if( pTab->iPKey>=0 && orionAssigns(pTrigger, TK_INSERT) ){ \
+         int addr = sqlite3VdbeAddOp1(v, OP_NotNull, regRowid); \
+         sqlite3VdbeAddOp3(v, OP_NewRowid, iDataCur, regRowid, regAutoinc); sqlite3VdbeJumpHere(v, addr); \
+         sqlite3VdbeAddOp1(v, OP_MustBeInt, regRowid); sqlite3MayAbort(pParse); }else",
+    ),
+    // An UPDATE also sets the columns that its triggers assign. Those do not count for UPDATE OF.
+    (
+        "\n  pTrigger = sqlite3TriggersExist(pParse, pTab, TK_UPDATE, pChanges, &tmask);",
+        1,
+        " if( pTrigger && !orionWiden(pParse, pTabList, pTrigger, &pChanges) ) goto update_cleanup;",
+    ),
+    (
+        "\n  if( pIdList==0 || pEList==0 ) return 1;\n  for(e=0; e<pEList->nExpr; e++){",
+        1,
+        " if( pEList->a[e].fg.bNoExpand ) continue;",
+    ),
+];
+
 fn main() {
     let folder =
         |name| PathBuf::from(env::var_os(name).expect("cargo and libsqlite3-sys name their folders"));
@@ -218,6 +274,7 @@ fn main() {
         &JOURNAL,
         &VACUUM,
         &SHARED_PAGES,
+        &ROUTINES,
     ]
     .concat()
     {

@@ -135,15 +135,19 @@ impl FrontEnds {
         #[cfg(feature = "postgres")]
         {
             let (gateway, cancellable) = ((*gateway).clone(), Arc::clone(&cancellable));
-            let postgres =
-                orion_postgres::Server::new(gateway, cancellable, actions, config.postgres_dialect);
+            let postgres = orion_postgres::Server::new(
+                gateway,
+                cancellable,
+                Arc::clone(&actions),
+                config.postgres_dialect,
+            );
             all.ports
                 .0
                 .extend(listeners.postgres.map(|it| serve(it, postgres)));
         }
         #[cfg(feature = "mysql")]
         {
-            let mysql = orion_mysql::Server::new((*gateway).clone(), cancellable);
+            let mysql = orion_mysql::Server::new((*gateway).clone(), cancellable, actions);
             all.ports.0.extend(listeners.mysql.map(|it| serve(it, mysql)));
         }
         #[cfg(feature = "redis")]

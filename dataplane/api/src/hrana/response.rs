@@ -96,6 +96,9 @@ pub struct StatementResult {
     /// is the baton with which to [fetch](super::Request::FetchRows) them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub more_rows: Option<String>,
+    /// Orion's extension between its own nodes: what the routines of a translated statement tell its front end.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
 }
 
 /// A column of a result.
@@ -298,6 +301,8 @@ struct FlatResult {
     is_explain: Option<bool>,
     is_readonly: Option<bool>,
     more_rows: Option<String>,
+    #[serde(default)]
+    notes: Vec<String>,
 }
 
 impl FlatResult {
@@ -312,6 +317,7 @@ impl FlatResult {
             rows_written: self.rows_written,
             query_duration_ms: self.query_duration_ms,
             more_rows: self.more_rows,
+            notes: self.notes,
         })
     }
 

@@ -124,6 +124,9 @@ impl Writer<'_> {
         self.raw(r#","rows_written":"#).integer(result.rows_written);
         self.raw(r#","query_duration_ms":"#)
             .serialized(&result.query_duration_ms);
+        if !result.notes.is_empty() {
+            self.raw(r#","notes":"#).serialized(&result.notes);
+        }
         if let Some(baton) = &result.more_rows {
             self.raw(r#","more_rows":"#).serialized(baton);
         }

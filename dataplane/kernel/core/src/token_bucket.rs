@@ -36,7 +36,7 @@ impl TokenBucket {
             let full_at = Duration::from_nanos(before).max(elapsed).saturating_add(refill);
             u64::try_from(full_at.min(latest).as_nanos()).ok()
         };
-        let _ = self.full_at.fetch_update(Relaxed, Relaxed, after);
+        let _ = self.full_at.try_update(Relaxed, Relaxed, after);
         self.debt(now)
     }
 
@@ -49,7 +49,7 @@ impl TokenBucket {
                 .ok()
                 .filter(|_| full_at <= elapsed + self.capacity)
         };
-        self.full_at.fetch_update(Relaxed, Relaxed, after).is_ok()
+        self.full_at.try_update(Relaxed, Relaxed, after).is_ok()
     }
 
     /// The time until the bucket is out of debt.

@@ -13,7 +13,7 @@ pub trait Host {
     /// if it is not available.
     fn allows_memory(&self, bytes: usize) -> bool;
 
-    /// Prepares a query with the rights of the client. Only a table function can do that.
+    /// Prepares a query with the rights of the client. Only a table function and a procedure can do that.
     fn prepare(&self, sql: &str) -> rusqlite::Result<Statement<'_>>;
 }
 

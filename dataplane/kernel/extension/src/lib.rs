@@ -6,12 +6,14 @@
 mod call;
 mod fingerprint;
 mod function;
+mod procedure;
 
 pub use call::{Call, Error, Host, Result, length, owned, real, shown, whole};
 pub use fingerprint::Fingerprint;
 pub use function::{Aggregate, Body, Frame, Function, Rows, TableFunction};
 #[doc(hidden)]
 pub use inventory;
+pub use procedure::{Procedure, Scope, Site};
 
 use rusqlite::Connection;
 use rusqlite::types::ValueRef;
@@ -30,6 +32,11 @@ pub trait Extension: Sync {
 
     /// The same for table-valued functions.
     fn table_functions(&self) -> &'static [&'static [TableFunction]] {
+        &[]
+    }
+
+    /// Functions that run statements. Every connection has them from its start.
+    fn procedures(&self) -> &'static [Procedure] {
         &[]
     }
 

@@ -44,7 +44,7 @@ impl Quota {
         let fits = |used: u64| used.checked_add(bytes).filter(|sum| *sum <= self.limit);
         if self
             .used
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, fits)
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, fits)
             .is_err()
         {
             return false;

@@ -3,6 +3,12 @@
 /// The start of the names that only the server may create. Tools do not show these tables.
 pub const RESERVED: &str = "_orion_";
 
+/// The start of the names of the empty views whose comments define types, functions and the like.
+pub const DEFINITION: &str = "_orion_sql/";
+
+/// The start of those for functions. Their code runs with the rights of whoever calls it or fires its trigger.
+pub const ROUTINE: &str = "_orion_sql/routine/";
+
 /// The table of the change feed.
 pub const CHANGE_FEED: &str = "_orion_changes";
 

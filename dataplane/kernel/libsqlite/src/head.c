@@ -33,3 +33,13 @@ static int orionAsk(struct sqlite3*, const char*, int);
 static int orionAddFunction(struct sqlite3*, const char*);
 static int orionIsOver(struct sqlite3*);
 static int orionFts5IsOver(void*, int);
+
+struct Expr; struct ExprList; struct Parse; struct Select; struct SrcList; struct Trigger;
+/* Codes a call of orion_assign() and returns true, or notes a call of orion_write(). */
+static int orionCodeFunction(struct Parse*, struct Expr*, int);
+/* Lets the items of a trigger's step assign, if it has nothing but calls of orion_assign(). */
+static void orionMarkAssignments(struct Select*);
+/* Whether a BEFORE trigger in the list has such a step for this kind of write. */
+static int orionAssigns(struct Trigger*, int);
+/* Adds `c = c` to the changes of an UPDATE for each column that its triggers assign. */
+static int orionWiden(struct Parse*, struct SrcList*, struct Trigger*, struct ExprList**);

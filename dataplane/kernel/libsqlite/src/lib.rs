@@ -14,6 +14,13 @@ pub const MAY_DELETE: c_int = 101;
 /// A code for the authorizer: CREATE INDEX or REINDEX fills an index of this table.
 pub const BUILDS_INDEX: c_int = 102;
 
+/// A BEFORE trigger whose last step is `SELECT orion_assign(NEW.a, 1), orion_assign(NEW.b, 2)` changes the row that
+/// is written. Anywhere else, this is an ordinary function.
+pub const ASSIGN: &str = "orion_assign";
+
+/// A statement that calls the function of this name is a write, so the function may change rows.
+pub const WRITE: &str = "orion_write";
+
 /// Asks to register the function with a name. The answer is 1 if there is one, and else 0.
 pub const ASK_FUNCTION: c_int = 0;
 

@@ -50,7 +50,7 @@ pub(crate) async fn serve(wire: &mut Wire, server: &Server) -> Result<(), Error>
         last_statement: 0,
     };
     let ended = connection.run().await;
-    connection.executor.roll_back().await;
+    connection.executor.reset().await;
     ended
 }
 
@@ -71,7 +71,10 @@ impl Connection<'_> {
     async fn run(&mut self) -> Result<(), Error> {
         self.ok();
         loop {
-            let mut message = self.wire.receive().await?;
+            let mut message = tokio::select! {
+            message = self.wire.receive() => message?,
+            error = self.executor.locks_lost(), if self.executor.has_locks() => return Err(error),
+            };
             orion_core::traffic::MYSQL.request();
             let handled = match message.integer(1)? {
                 QUIT => return Ok(()),
@@ -114,7 +117,7 @@ impl Connection<'_> {
             }
             CHANGE_USER => {
                 self.statements.clear();
-                self.executor.roll_back().await;
+                self.executor.reset().await;
                 let login = (self.executor.client.handshake).log_in(
                     self.wire,
                     self.server,
@@ -174,7 +177,9 @@ impl Connection<'_> {
         let status = self.executor.status() | more;
         match reply {
             Reply::Done(done) => self.wire.put(&done.packet(status, self.executor.warning_count())),
-            Reply::Rows(rows) => rows.send(self.wire, format, &self.executor, status).await?,
+            Reply::Rows(rows) => {
+                self.executor.found_rows = rows.send(self.wire, format, &self.executor, status).await?
+            }
         }
         self.wire.flush_if_full().await
     }

@@ -24,7 +24,7 @@ pub(crate) struct Done {
     info: String,
 }
 
-fn integer(row: &[Value]) -> Option<i64> {
+pub(crate) fn integer(row: &[Value]) -> Option<i64> {
     match row {
         [Value::Integer(integer)] => Some(*integer),
         _ => None,
@@ -35,6 +35,13 @@ impl Done {
     /// `results` has one for each step, and `is_zero` says for each slot whether its value is.
     pub fn of(plan: &Plan, results: &[StatementResult], is_zero: &[bool], affected: Affected) -> Done {
         let (write, tally) = match results {
+            _ if plan.counting == Counting::Steps => {
+                let writes = results.iter().zip(&plan.steps).filter(|(_, step)| !step.is_kept);
+                return Done {
+                    rows: writes.map(|(write, _)| write.affected_row_count).sum(),
+                    ..Done::default()
+                };
+            }
             [_, write, last] if plan.counting >= Counting::Update => {
                 (write, last.rows.first().and_then(|it| integer(it)))
             }

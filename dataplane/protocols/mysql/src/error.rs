@@ -16,13 +16,17 @@ pub(crate) mod own {
     pub const UNKNOWN_VARIABLE: &str = "M1193";
     pub const WRONG_VARIABLE_VALUE: &str = "M1231";
     pub const ROW_IS_REFERENCED: &str = "M1451";
+    pub const WRONG_LOCK_NAME: &str = "M3057";
+    pub const LOCK_DEADLOCK: &str = "M3058";
     pub const INSECURE_TRANSPORT: &str = "M3159";
+    pub const LOCK_NAME_TOO_LONG: &str = "M4163";
 }
 
 /// MySQL's number and SQLSTATE for a condition.
 #[rustfmt::skip]
 pub(crate) fn number(condition: &str) -> (u16, &'static str) {
     match condition {
+        state::DUPLICATE_DATABASE => (1007, "HY000"),
         state::TOO_MANY_CONNECTIONS => (1040, "08004"),
         state::OUT_OF_MEMORY | state::INSUFFICIENT_RESOURCES => (1041, "HY000"),
         state::INVALID_PASSWORD => (1045, "28000"),
@@ -47,6 +51,7 @@ pub(crate) fn number(condition: &str) -> (u16, &'static str) {
         state::UNDEFINED_TABLE => (1146, "42S02"),
         // Drivers and applications do not retry this one.
         state::TRANSACTION_RESOLUTION_UNKNOWN => (1180, "HY000"),
+        state::TOO_MANY_ROWS => (1172, "42000"),
         state::LOCK_NOT_AVAILABLE | state::CANNOT_CONNECT_NOW => (1205, "HY000"),
         state::INVALID_PARAMETER_VALUE => (1210, "HY000"),
         state::SERIALIZATION_FAILURE | state::TRANSACTION_TIMEOUT | state::DEADLOCK_DETECTED => (1213, "40001"),
@@ -59,6 +64,7 @@ pub(crate) fn number(condition: &str) -> (u16, &'static str) {
         state::CHARACTER_NOT_IN_REPERTOIRE => (1300, "HY000"),
         state::UNDEFINED_FUNCTION | state::INVALID_SAVEPOINT_SPECIFICATION => (1305, "42000"),
         state::QUERY_CANCELED => (1317, "70100"),
+        state::CASE_NOT_FOUND => (1339, "20000"),
         state::DIVISION_BY_ZERO => (1365, "22012"),
         state::STRING_DATA_RIGHT_TRUNCATION => (1406, "22001"),
         own::ROW_IS_REFERENCED => (1451, "23000"),
@@ -75,17 +81,26 @@ pub(crate) fn number(condition: &str) -> (u16, &'static str) {
         state::DEPENDENT_OBJECTS_STILL_EXIST => (3730, "HY000"),
         state::CHECK_VIOLATION => (3819, "HY000"),
         other => match other.strip_prefix('M').and_then(|it| it.parse().ok()) {
-            Some(number @ (1061 | 1067 | 1072 | 1075 | 1091 | 1170 | 1231 | 1701 | 3143)) => (number, "42000"),
+            Some(number @ (1061 | 1067 | 1072 | 1075 | 1091 | 1170 | 1231 | 1701 | 3057 | 3143 | 4163)) => (number, "42000"),
             number => (number.unwrap_or(1105), "HY000"),
         },
     }
 }
 
+/// The text and the number that SIGNAL has given an error. SQLite has no other place for the number.
+fn signalled(message: &str) -> Option<(&str, u16)> {
+    let (text, number) = message.strip_suffix(')')?.rsplit_once(" (MySQL error ")?;
+    Some((text, number.parse().ok()?))
+}
+
 /// Encodes an error for the client, and counts it.
 pub(crate) fn packet(error: &Error) -> Vec<u8> {
     orion_core::traffic::MYSQL.error();
-    let (number, state) = number(error.state);
-    let message = &error.message[..error.message.floor_char_boundary(MESSAGE_BYTES_MAX)];
+    let ((number, state), message) = match signalled(&error.message) {
+        Some((message, number)) => ((number, error.state), message),
+        None => (number(error.state), error.message.as_str()),
+    };
+    let message = &message[..message.floor_char_boundary(MESSAGE_BYTES_MAX)];
     [
         &[0xff],
         &number.to_le_bytes()[..],

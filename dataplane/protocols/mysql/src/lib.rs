@@ -3,8 +3,8 @@
 //! - `wire` reads and writes packets, and `handshake` negotiates TLS and logs the client in.
 //! - `connection` handles the commands, and `prepared` holds prepared statements and decodes their
 //!   parameters.
-//! - `executor` keeps the transaction state and the `variables`, and runs statements on a stream of
-//!   `orion-sql-executor`.
+//! - `executor` keeps the transaction state, the named locks and the `variables`, and runs statements on a
+//!   stream of `orion-sql-executor`.
 //! - `rows` encodes results, `counts` computes what an OK packet reports, and `error` has MySQL's error
 //!   numbers.
 //!
@@ -35,15 +35,21 @@ use wire::Wire;
 pub struct Server {
     gateway: Gateway,
     registry: Arc<Registry>,
+    actions: Arc<orion_actions::Server>,
     caches: Arc<Caches<()>>,
 }
 
 impl Server {
     /// Creates the front end.
-    pub fn new(gateway: Gateway, registry: Arc<Registry>) -> Arc<Server> {
+    pub fn new(
+        gateway: Gateway,
+        registry: Arc<Registry>,
+        actions: Arc<orion_actions::Server>,
+    ) -> Arc<Server> {
         Arc::new(Server {
             gateway,
             registry,
+            actions,
             caches: Caches::new(Schema::for_mysql),
         })
     }

@@ -152,6 +152,9 @@ fn value(message: &mut Fields, code: u8, flags: u8) -> Result<Typed, Error> {
         code::DATE | code::DATETIME | code::TIMESTAMP | code::TIME => {
             // The parts that are zero at the end are left out.
             let mut parts = Fields(message.counted()?);
+            if code != code::TIME && parts.0.iter().all(|byte| *byte == 0) {
+                return Ok(Typed::of(Value::Text("0000-00-00 00:00:00".to_owned())));
+            }
             let mut next = |bytes| parts.integer(bytes).unwrap_or(0);
             let (start, class) = match code {
                 code::TIME if next(1) + next(4) > 0 => {

@@ -80,6 +80,8 @@ pub(crate) struct Rows {
     pub columns: Columns,
     pub rows: Vec<Vec<Value>>,
     pub more: Option<MoreRows>,
+    /// With SQL_CALC_FOUND_ROWS, the number of rows without the limit.
+    pub found: Option<i64>,
     pub reservation: Option<Reservation>,
 }
 
@@ -176,6 +178,7 @@ impl Rows {
             columns: Columns::Own(columns),
             rows,
             more: None,
+            found: None,
             reservation: None,
         }
     }
@@ -188,15 +191,15 @@ impl Rows {
         }
     }
 
-    /// An error may come in place of any row.
+    /// Returns the value for FOUND_ROWS(). An error may come in place of any row.
     pub async fn send(
         mut self,
         wire: &mut Wire,
         format: Format,
         executor: &Executor<'_>,
         status: u16,
-    ) -> Result<(), Error> {
-        let mut message = Vec::new();
+    ) -> Result<i64, Error> {
+        let (mut message, mut count) = (Vec::new(), 0);
         put_count(&mut message, self.columns().0.len() as u64);
         wire.put(&message);
         describe(wire, self.columns().0, executor.database(), status);
@@ -209,6 +212,7 @@ impl Rows {
                 wire.put(&message);
                 wire.flush_if_full().await?;
             }
+            count += self.rows.len() as i64;
             let Some(more) = self.more.as_mut().filter(|it| !it.is_done()) else {
                 break;
             };
@@ -216,7 +220,7 @@ impl Rows {
             (self.rows, self.reservation) = (rows, Some(reservation));
         }
         end(wire, status);
-        Ok(())
+        Ok(self.found.unwrap_or(count))
     }
 }
 
@@ -271,6 +275,7 @@ fn encode_binary(value: &Value, column: &Column, out: &mut Vec<u8>) -> orion_sql
                 out.put_f64_le(real)
             }
         }
+        _ if ty.class().is_temporal() && mysql::is_zero_date(raw(value)) => put_counted(out, &[]),
         _ if ty.class().is_temporal() => {
             let time = Local::read(raw(value), ty.base)?;
             let (date, seconds, micros) = (

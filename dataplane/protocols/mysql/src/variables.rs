@@ -16,8 +16,7 @@ pub(crate) const VERSION: &str = "8.4.0-Orion";
 const COLLATION: &str = "utf8mb4_0900_ai_ci";
 const SQL_MODE: &str = "ONLY_FULL_GROUP_BY,STRICT_TRANS_TABLES,NO_ZERO_IN_DATE,NO_ZERO_DATE,ERROR_FOR_DIVISION_BY_ZERO,NO_ENGINE_SUBSTITUTION";
 
-/// The other SQL modes that may be set. Orion stays strict without any of the default ones, so a
-/// statement fails where a lenient mode would change its result.
+/// The other SQL modes that may be set. Where a lenient mode would clamp or cut a value, the statement fails.
 const OTHER_MODES: &str = "STRICT_ALL_TABLES,TRADITIONAL,NO_AUTO_VALUE_ON_ZERO,NO_AUTO_CREATE_USER,ALLOW_INVALID_DATES,\
     NO_UNSIGNED_SUBTRACTION,NO_DIR_IN_CREATE,IGNORE_SPACE,";
 
@@ -342,11 +341,16 @@ impl Variables {
     }
 
     pub fn modes(&self) -> Modes {
-        let has_mode = |mode: &str| self.text("sql_mode").is_some_and(|modes| modes.contains(mode));
+        let has_mode = |mode: &str| self.text("sql_mode").unwrap_or(SQL_MODE).contains(mode);
+        let is_traditional = has_mode("TRADITIONAL");
+        let is_lenient = !is_traditional && !has_mode("STRICT_");
         let concat_bytes = self
             .text("group_concat_max_len")
             .and_then(|it| it.parse::<u32>().ok());
         Modes {
+            is_lenient,
+            takes_zero_dates: is_lenient || !(is_traditional || has_mode("NO_ZERO_DATE")),
+            allows_ungrouped: !has_mode("ONLY_FULL_GROUP_BY"),
             ignores_references: self.text("foreign_key_checks") == Some("OFF"),
             keeps_zero: has_mode("NO_AUTO_VALUE_ON_ZERO"),
             subtracts_signed: has_mode("NO_UNSIGNED_SUBTRACTION"),

@@ -2,16 +2,12 @@
 
 use crate::error::{Error, state};
 use crate::executor::{Executor, Work};
-use crate::sql::Effect;
-use orion_actions::notifications::{self, Listener, Notification};
+
+use orion_actions::notifications::{self, Listener, Notification, cut};
 use pgwire::messages::response::NotificationResponse;
 use std::collections::{BTreeMap, HashSet};
 use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
-
-/// LIMIT: these two are PostgreSQL's.
-const NAME_BYTES_MAX: usize = 63;
-const PAYLOAD_BYTES_MAX: usize = 7999;
 
 /// LIMIT: the channels of a connection, and the notifications of a transaction among which repeated ones are dropped.
 const COUNT_MAX: usize = 10_000;
@@ -37,11 +33,6 @@ enum Change {
     Unlisten(Option<String>),
 }
 
-/// PostgreSQL cuts a name in a statement.
-fn cut(channel: &str) -> String {
-    channel[..channel.floor_char_boundary(NAME_BYTES_MAX)].to_owned()
-}
-
 impl Channels {
     pub fn is_listening(&self) -> bool {
         self.reader.is_some()
@@ -49,7 +40,8 @@ impl Channels {
 
     pub fn unlisten(&mut self, channel: Option<String>) {
         if self.is_listening() {
-            self.changes.push(Change::Unlisten(channel.as_deref().map(cut)));
+            self.changes
+                .push(Change::Unlisten(channel.as_deref().map(cut).map(str::to_owned)));
         }
     }
 
@@ -119,34 +111,27 @@ impl Executor {
         let listener = Listener::start(&self.actions, self.stream.session()).await?;
         self.channels
             .changes
-            .push(Change::Listen(cut(channel), listener.last_id()));
+            .push(Change::Listen(cut(channel).to_owned(), listener.last_id()));
         self.channels.reader.get_or_insert_with(|| read_ahead(listener));
         Ok(())
     }
 
+    /// Creates the table of notifications, unless it exists.
+    pub async fn prepare_notifications(&mut self) -> Result<(), Error> {
+        let mut statements = notifications::statements(0, "", "");
+        statements.truncate(1);
+        self.perform(Work::of_writes(statements), false).await.map(drop)
+    }
+
     /// Adds a notification to the transaction.
     pub async fn notify(&mut self, channel: &str, payload: &str) -> Result<(), Error> {
-        if channel.is_empty() || payload.len() > PAYLOAD_BYTES_MAX {
-            let message = if channel.is_empty() {
-                "channel name cannot be empty"
-            } else {
-                "payload string too long"
-            };
-            return Err(Error::new(state::INVALID_PARAMETER_VALUE, message));
-        }
-        let notification = (cut(channel), payload.to_owned());
+        let channel = notifications::checked(channel, payload)
+            .map_err(|why| Error::new(state::INVALID_PARAMETER_VALUE, why))?;
+        let notification = (channel.to_owned(), payload.to_owned());
         if self.channels.sent.contains(&notification) {
             return Ok(());
         }
-        let work = Work {
-            statements: notifications::statements(self.settings.pid(), &notification.0, payload),
-            tag: "NOTIFY",
-            effect: Effect::Writes,
-            pins: false,
-            is_impatient: false,
-            needs_rows: true,
-            has_tables: true,
-        };
+        let work = Work::of_writes(notifications::statements(self.settings.pid(), channel, payload));
         self.perform(work, false).await?;
         if self.channels.sent.len() < COUNT_MAX {
             self.channels.sent.insert(notification);

@@ -178,8 +178,10 @@ impl Connection<'_> {
     fn deallocate(&mut self, command: &Command) -> Result<(), Error> {
         match command {
             Command::Deallocate(None) | Command::DiscardAll => {
+                self.executor.named.0.clear();
                 self.statements.retain(|name, _| name.is_none())
             }
+            Command::Deallocate(Some(name)) if self.executor.named.0.remove(name).is_some() => {}
             Command::Deallocate(name) => {
                 drop(self.statements.remove(name).ok_or_else(|| no_statement(name))?)
             }

@@ -67,7 +67,11 @@ impl Report for Error {
     }
 
     fn fields(&self, severity: &str) -> Vec<(u8, String)> {
-        let message = &self.message[..self.message.floor_char_boundary(MESSAGE_BYTES_MAX)];
+        let cut = orion_sql_types::Error::new(
+            self.state,
+            &self.message[..self.message.floor_char_boundary(MESSAGE_BYTES_MAX)],
+        );
+        let (message, detail, hint) = cut.parts();
         let fields = [
             (b'S', severity),
             (b'V', severity),
@@ -76,6 +80,8 @@ impl Report for Error {
         ];
         let fields = fields
             .into_iter()
+            .chain(detail.map(|text| (b'D', text)))
+            .chain(hint.map(|text| (b'H', text)))
             .chain(self.details.iter().map(|(field, text)| (*field, text.as_str())))
             .chain((message == STALE_PLAN.0).then_some((b'R', STALE_PLAN.1)));
         // A zero byte would end the field.

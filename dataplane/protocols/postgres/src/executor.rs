@@ -11,7 +11,7 @@ use crate::error::{Error, state};
 use crate::rows::{self, Basis, Column, Output};
 use crate::settings::Settings;
 use crate::sql::{self, Command, Effect, Lock, Modes, Query, SetDuration, Source};
-use crate::typed::{Belief, Call, Cursors};
+use crate::typed::{Belief, Call, Cursors, Named, Numbers};
 use crate::values::Kind;
 use orion_api::Value;
 use orion_api::hrana::Statement;
@@ -22,6 +22,9 @@ use std::time::Duration;
 
 /// How long NOWAIT waits for the write lock. Every write takes it for a moment, whichever rows it changes.
 const NOWAIT: Duration = Duration::from_millis(500);
+
+/// The savepoint before all writes of a transaction. A rollback to it keeps the write lock.
+const START: &str = "\"orion start\"";
 
 /// Statements for SQLite that make up one command.
 pub(crate) struct Work {
@@ -34,6 +37,26 @@ pub(crate) struct Work {
     pub needs_rows: bool,
     /// Whether it reads a table. Only such a read takes the transaction's snapshot.
     pub has_tables: bool,
+    /// How many statements follow the one that has the result.
+    pub trailing: usize,
+    /// Whether it commits at once, unless SQLite's transaction has begun.
+    pub is_apart: bool,
+}
+
+impl Work {
+    pub fn of_writes(statements: Vec<Statement>) -> Work {
+        Work {
+            statements,
+            tag: "",
+            effect: Effect::Writes,
+            pins: false,
+            is_impatient: false,
+            needs_rows: true,
+            has_tables: true,
+            trailing: 0,
+            is_apart: false,
+        }
+    }
 }
 
 pub(crate) struct Executor {
@@ -44,6 +67,10 @@ pub(crate) struct Executor {
     pub actions: Arc<orion_actions::Server>,
     pub advisory: Advisory,
     pub channels: Channels,
+    pub numbers: Numbers,
+    pub named: Named,
+    /// The routines that the connection is running.
+    pub depth: usize,
     /// The time of `now()`, in microseconds.
     pub began_at: Option<i64>,
     transaction: Option<Transaction>,
@@ -57,6 +84,8 @@ struct Transaction {
     /// Whether SQLite was told to take the write lock.
     has_write_lock: bool,
     has_savepoints: bool,
+    /// Whether it has the savepoint [`START`].
+    has_start: bool,
     has_failed: bool,
 }
 
@@ -76,6 +105,9 @@ impl Executor {
             advisory: Advisory::default(),
             channels: Channels::default(),
             began_at: None,
+            numbers: Numbers::default(),
+            depth: 0,
+            named: Named::default(),
             transaction: None,
             last_insert_rowid: 0,
         }
@@ -121,7 +153,11 @@ impl Executor {
         self.check_allowed(command)?;
         match command {
             Command::Query(query) => self.query(query, args, is_last).await,
+            Command::Typed(source) if source.cursor.is_none() && source.parameters == 0 => {
+                self.run_simple(&source.text, is_last).await
+            }
             Command::Typed(source) => self.run_source(source, Call::of(&source.text), is_last).await,
+            Command::Execute(name, arguments) => Box::pin(self.execute_named(name, arguments, is_last)).await,
             _ => Box::pin(self.control(command)).await,
         }
     }
@@ -164,7 +200,7 @@ impl Executor {
         self.settings.set(name, value, duration)
     }
 
-    async fn control(&mut self, command: &Command) -> Result<Output, Error> {
+    pub async fn control(&mut self, command: &Command) -> Result<Output, Error> {
         let (mut output, status) = (Output::done(command.tag()), self.status());
         let is_idle = status == TransactionStatus::Idle;
         let no_transaction = || {
@@ -220,6 +256,7 @@ impl Executor {
                 self.cursors.close(None)?;
                 self.stream.close().await;
                 self.channels = Channels::default();
+                self.numbers = Numbers::default();
                 self.advisory.release(|_| true).await;
             }
             Command::Listen(channel) => self.listen(channel).await?,
@@ -231,7 +268,12 @@ impl Executor {
             }
             Command::Close(name) => self.cursors.close(Some(name))?,
             Command::CloseAll => self.cursors.close(None)?,
-            Command::Empty | Command::Deallocate(_) | Command::Typed(_) | Command::Query(_) => {}
+            Command::Prepare(name, types, text) => self.prepare_named(name, types, text).await?,
+            Command::Empty
+            | Command::Execute(..)
+            | Command::Deallocate(_)
+            | Command::Typed(_)
+            | Command::Query(_) => {}
         }
         Ok(output)
     }
@@ -258,13 +300,11 @@ impl Executor {
         let statements = vec![Statement::new(sql).with_args(args)];
         self.perform(
             Work {
-                statements,
                 tag: query.tag,
                 effect: query.effect,
                 pins: query.pins,
-                is_impatient: false,
                 needs_rows: false,
-                has_tables: true,
+                ..Work::of_writes(statements)
             },
             is_last,
         )
@@ -276,6 +316,7 @@ impl Executor {
         let is_read_only = self.settings.is_read_only();
         let is_alone = is_last && work.statements.len() == 1 && !work.is_impatient;
         let needs_transaction = match work.effect {
+            _ if work.is_apart => is_read_only,
             Effect::Reads => work.has_tables && is_explicit && self.settings.is_serializable(),
             // Some of these fail or do nothing in a transaction.
             Effect::Maintains => is_explicit || is_read_only,
@@ -293,7 +334,11 @@ impl Executor {
             }
             Effect::Locks | Effect::Writes => self.begin_statements(Lock::Immediate),
         };
-        if let Some(transaction) = self.transaction.as_mut().filter(|_| !is_read_only) {
+        if let Some(transaction) = self
+            .transaction
+            .as_mut()
+            .filter(|_| !is_read_only && !work.is_apart)
+        {
             transaction.has_write_lock |= matches!(work.effect, Effect::Locks | Effect::Writes);
         }
         let size = |statement: &Statement| {
@@ -306,16 +351,19 @@ impl Executor {
             may_commit: !self.has_begun() && work.effect != Effect::Reads,
             timeout: self.settings.statement_timeout(),
             awaits_lock: false,
-            fetches_rows: !work.needs_rows,
+            fetches_rows: !work.needs_rows && work.trailing == 0,
             bytes: work.statements.iter().map(size).sum(),
         };
-        let (mut result, reservation) = self.stream.execute_all(begin, work.statements, options).await?;
+        let (mut results, reservation) = self.stream.execute_each(begin, work.statements, options).await?;
+        let notices = self.take_notes(&mut results);
+        let mut result = results.swap_remove(results.len() - 1 - work.trailing);
         let more = self.stream.more_rows(&mut result);
         self.last_insert_rowid = result
             .last_insert_rowid
             .filter(|id| *id != 0)
             .unwrap_or(self.last_insert_rowid);
         let mut output = Output::of_query(work.tag, result, reservation, options.may_commit);
+        output.notices = notices;
         if let Some(more) = more {
             Box::pin(output.continue_with(more)).await?;
         }
@@ -392,7 +440,13 @@ impl Executor {
             .iter()
             .map(|kind| orion_sql_types::Type::of_oid(kind.as_ref()?.info().oid))
             .collect();
-        let translation = self.translate(text, &orion_sql_types::Zone::default(), &declared);
+        let translation = self.translate(
+            Call {
+                declared: &declared,
+                ..Call::of(text)
+            },
+            &orion_sql_types::Zone::default(),
+        );
         let Some(plan) = translation
             .as_ref()
             .ok()
@@ -437,7 +491,7 @@ impl Executor {
         Ok(columns.into())
     }
 
-    fn has_begun(&self) -> bool {
+    pub fn has_begun(&self) -> bool {
         self.transaction
             .as_ref()
             .is_some_and(|transaction| transaction.sqlite.has_begun())
@@ -463,17 +517,21 @@ impl Executor {
         let transaction = self.transaction.get_or_insert_default();
         transaction.is_explicit = true;
         transaction.has_write_lock |= lock == Lock::Immediate;
-        if lock == Lock::Immediate
-            && let Some(sql) = self.begin_statements(lock).pop()
-        {
+        if self.settings.dialect() == crate::Dialect::Postgres && !self.settings.is_read_only() {
+            transaction.has_start = transaction.sqlite.mark_start(START);
+        }
+        let mut begin = if lock == Lock::Immediate {
+            self.begin_statements(lock)
+        } else {
+            Vec::new()
+        };
+        if let Some(sql) = begin.pop() {
             let options = Options {
                 stays_open: true,
                 timeout: self.settings.statement_timeout(),
                 ..Options::default()
             };
-            self.stream
-                .execute(Vec::new(), Statement::new(sql), options)
-                .await?;
+            self.stream.execute(begin, Statement::new(sql), options).await?;
         }
         Ok(())
     }
@@ -487,7 +545,7 @@ impl Executor {
         Ok(())
     }
 
-    async fn savepoint(&mut self, command: Savepoint, name: &str) -> Result<(), Error> {
+    pub async fn savepoint(&mut self, command: Savepoint, name: &str) -> Result<(), Error> {
         self.channels.forget_sent();
         let (begin, timeout) = (
             self.begin_statement(Lock::Deferred),
@@ -499,6 +557,14 @@ impl Executor {
             .savepoint(&mut self.stream, command, name, begin, timeout)
             .await?;
         (transaction.has_savepoints, transaction.has_failed) = (true, false);
+        let advances = if command == Savepoint::RollBack && self.has_begun() {
+            self.numbers.advances()
+        } else {
+            Vec::new()
+        };
+        if !advances.is_empty() {
+            self.perform(Work::of_writes(advances), false).await?;
+        }
         Ok(())
     }
 
@@ -518,6 +584,10 @@ impl Executor {
             true => self.commit_stream().await,
             false => Ok(()),
         };
+        if committed.is_err() {
+            Box::pin(self.undo(false)).await?;
+        }
+        self.numbers.settle();
         self.release_transaction_locks().await;
         committed
     }
@@ -535,16 +605,60 @@ impl Executor {
             ..Options::default()
         };
         let committed = Box::pin(self.stream.execute(Vec::new(), Statement::new("COMMIT"), options)).await;
-        if committed.is_err() {
-            // SQLite keeps the transaction open after a deferred constraint fails.
-            Box::pin(self.stream.roll_back()).await?;
-        }
         committed.map(drop)
     }
 
-    async fn roll_back(&mut self) -> Result<(), Error> {
-        if self.end(false) {
+    /// Rolls back SQLite's transaction, which also stays open after a deferred constraint has failed.
+    ///
+    /// INVARIANT: a number that a client has got from a sequence is not given again. So the sequences move up again
+    /// before another writer gets the lock, or as soon as possible if it is lost. Tested by
+    /// `tests/postgres/compare/cases/sequences.sql`.
+    async fn undo(&mut self, has_start: bool) -> Result<(), Error> {
+        let advances = self.numbers.advances();
+        self.numbers.settle();
+        let options = Options {
+            may_commit: true,
+            ..Options::default()
+        };
+        let all = |first: String| {
+            [
+                vec![Statement::new(first)],
+                advances.clone(),
+                vec![Statement::new("COMMIT")],
+            ]
+            .concat()
+        };
+        if !advances.is_empty()
+            && has_start
+            && self.stream.is_open()
+            && self
+                .stream
+                .execute_all(Vec::new(), all(format!("ROLLBACK TO {START}")), options)
+                .await
+                .is_ok()
+        {
+            return Ok(());
+        }
+        self.stream.roll_back().await?;
+        if !advances.is_empty()
+            && self
+                .stream
+                .execute_all(Vec::new(), all("BEGIN IMMEDIATE".to_owned()), options)
+                .await
+                .is_err()
+        {
             self.stream.roll_back().await?;
+        }
+        Ok(())
+    }
+
+    async fn roll_back(&mut self) -> Result<(), Error> {
+        let has_start = self
+            .transaction
+            .as_ref()
+            .is_some_and(|transaction| transaction.has_start);
+        if self.end(false) {
+            Box::pin(self.undo(has_start)).await?;
         }
         self.release_transaction_locks().await;
         Ok(())
@@ -568,7 +682,8 @@ impl Executor {
             return Ok(());
         }
         if transaction.sqlite.has_begun() {
-            self.stream.roll_back().await?;
+            let has_start = std::mem::take(&mut transaction.has_start);
+            Box::pin(self.undo(has_start)).await?;
         }
         self.release_transaction_locks().await;
         Ok(())

@@ -53,6 +53,7 @@ struct Description {
 
 impl Prepared {
     pub fn new(message: Parse, dialect: Dialect, memory: &Memory) -> Result<Prepared, Error> {
+        // A type of the database's own, such as an enum, is inferred again.
         let of_oid = |oid: &u32| Type::from_oid(*oid).filter(|known| *known != Type::UNKNOWN);
         let mut declared: Vec<_> = message.type_oids.iter().map(of_oid).collect();
         let command = sql::parse_one(&message.query, dialect, &kinds(&declared))?;
@@ -106,6 +107,12 @@ impl Prepared {
     pub async fn columns(&self, executor: &mut Executor) -> Result<Arc<[Column]>, Error> {
         match (self.fixed(), &self.command) {
             (_, Command::Fetch("FETCH", name, _)) => executor.cursors.columns(name),
+            (_, Command::Execute(name, arguments)) => {
+                let text = executor.named_text(name, arguments)?;
+                Ok(Arc::clone(
+                    &Box::pin(executor.translate_now(&text, &[])).await?.columns,
+                ))
+            }
             (Some(columns), _) => Ok(columns),
             (None, Command::Typed(source)) => {
                 executor.check_allowed(&self.command)?;
@@ -368,6 +375,7 @@ impl Portal {
                 rows: &[row],
                 formats: &formats,
                 columns: fixed,
+                within: None,
             };
             let output = self
                 .output
@@ -379,7 +387,7 @@ impl Portal {
             }
             return Ok(());
         }
-        if matches!(command, Command::Fetch(..)) {
+        if matches!(command, Command::Fetch(..) | Command::Execute(..)) {
             self.output = Some(executor.run(command, Vec::new(), is_last).await?);
             return Ok(());
         }

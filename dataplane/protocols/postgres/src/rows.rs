@@ -15,6 +15,7 @@ use orion_api::Value;
 use orion_api::hrana::{self, StatementResult};
 use orion_core::memory_pool::Reservation;
 use orion_session::MoreRows;
+use orion_sql_types::text::Styles;
 use orion_sql_types::{Type, Zone, binary, raw, text};
 use pgwire::messages::data::{DataRow, FieldDescription, NoData, RowDescription};
 use pgwire::messages::extendedquery::PortalSuspended;
@@ -108,7 +109,15 @@ pub(crate) fn describe(wire: &mut Wire, columns: &[Column], formats: &[i16]) -> 
     let field = |(index, column): (usize, &Column)| {
         let (info, format) = (column.kind.info(), Format::at(formats, index) as i16);
         let (oid, size, modifier) = column.ty.map_or((info.oid, info.length, -1), |ty| {
-            (ty.oid(), ty.size(), ty.modifier)
+            (
+                ty.oid(),
+                ty.size(),
+                if ty.base == orion_sql_types::Base::Enum {
+                    -1
+                } else {
+                    ty.modifier
+                },
+            )
         });
         FieldDescription::new(column.name.clone(), 0, 0, oid, size, modifier, format)
     };
@@ -117,6 +126,9 @@ pub(crate) fn describe(wire: &mut Wire, columns: &[Column], formats: &[i16]) -> 
     ))
 }
 
+/// A message for the client after its severity.
+pub(crate) type Notice = (String, Error);
+
 /// The result of a command, and how much of it was sent.
 #[derive(Default)]
 pub(crate) struct Output {
@@ -124,7 +136,8 @@ pub(crate) struct Output {
     pub tag: &'static str,
     pub result: StatementResult,
     pub warning: Option<Error>,
-    pub notices: Vec<Error>,
+    pub notices: Vec<Notice>,
+    pub styles: Styles,
     /// In PostgreSQL's dialect, the translation that has run and the time zone that it ran in.
     pub typed: Option<(Arc<Translation>, Arc<Zone>)>,
     /// Whether the command has committed a change, which a later error cannot undo.
@@ -198,6 +211,7 @@ impl Output {
     pub fn take_rest(&mut self, tag: &'static str) -> Output {
         let empty = Output {
             typed: self.typed.clone(),
+            styles: self.styles,
             ..Output::done(self.tag)
         };
         Output {
@@ -278,8 +292,8 @@ impl Output {
         if let Some(warning) = self.warning.take() {
             wire.put(&NoticeResponse::new(warning.fields("WARNING")))?;
         }
-        for notice in self.notices.drain(..) {
-            wire.put(&NoticeResponse::new(notice.fields("NOTICE")))?;
+        for (severity, notice) in self.notices.drain(..) {
+            wire.put(&NoticeResponse::new(notice.fields(&severity)))?;
         }
         let mut count = 0;
         let mut message = DataRow::new(BytesMut::new(), columns.len() as i16);
@@ -288,9 +302,14 @@ impl Output {
         {
             count += 1;
             let encoded = match &self.typed {
-                Some((translation, zone)) => {
-                    encode_typed(row, &translation.plan.columns, formats, zone, &mut message.data)
-                }
+                Some((translation, zone)) => encode_typed(
+                    row,
+                    &translation.plan.columns,
+                    formats,
+                    zone,
+                    self.styles,
+                    &mut message.data,
+                ),
                 None => encode(row, columns, formats, &mut message.data),
             };
             encoded.map_err(|error| self.cannot_send(error))?;
@@ -321,6 +340,7 @@ fn encode_typed(
     columns: &[orion_sql_compiler::Column],
     formats: &[i16],
     zone: &Zone,
+    styles: Styles,
     out: &mut BytesMut,
 ) -> Result<(), Error> {
     out.clear();
@@ -337,7 +357,7 @@ fn encode_typed(
             binary::output_with_length(raw(value), column.ty, &mut bytes).map_err(named)?;
             out.put_slice(&bytes);
         } else {
-            let text = text::output(raw(value), column.ty, zone).map_err(named)?;
+            let text = text::styled(raw(value), column.ty, zone, styles).map_err(named)?;
             out.put_u32(text.len() as u32);
             out.put_slice(text.as_bytes());
         }

@@ -19,6 +19,24 @@ const KEPT_FOR: Duration = Duration::from_secs(1200);
 /// The notifications that are read at a time.
 const PAGE_ROWS: usize = 100;
 
+/// LIMIT: these two are PostgreSQL's.
+const NAME_BYTES_MAX: usize = 63;
+const PAYLOAD_BYTES_MAX: usize = 7999;
+
+/// The name of a channel as PostgreSQL cuts it in a statement.
+pub fn cut(channel: &str) -> &str {
+    &channel[..channel.floor_char_boundary(NAME_BYTES_MAX)]
+}
+
+/// The channel of a notification, or why it cannot be sent.
+pub fn checked<'c>(channel: &'c str, payload: &str) -> Result<&'c str, &'static str> {
+    match channel {
+        "" => Err("channel name cannot be empty"),
+        _ if payload.len() > PAYLOAD_BYTES_MAX => Err("payload string too long"),
+        _ => Ok(cut(channel)),
+    }
+}
+
 /// The statements that send a notification. They must run in one transaction.
 pub fn statements(sender: i32, channel: &str, payload: &str) -> Vec<Statement> {
     let args = vec![

@@ -4,6 +4,7 @@ use crate::analyze::aggregate::Decoration;
 use crate::analyze::{Analyzer, Field, Typed};
 use crate::define::Handler;
 use crate::postgres::catalog::Entry;
+use crate::reader::Reader;
 use crate::schema::{Column, Index, Schema, Table};
 use crate::tree::Sql;
 use orion_sql_types::cast::Context;
@@ -30,8 +31,6 @@ pub(crate) struct Rules {
     pub has_table_functions: bool,
     /// A literal has a type of its own, and does not take that of the value that it meets.
     pub types_literals: bool,
-    /// A variable of a routine hides a column of the same name.
-    pub prefers_variables: bool,
 }
 
 /// The lexemes of a text. `None` stands for one that has a meaning only in the whole statement.
@@ -102,6 +101,12 @@ pub(crate) trait Dialect: Debug + Sync {
 
     /// The SQL of what a column stores for a value.
     fn assign(&self, analyzer: &mut Analyzer<'_>, value: Typed, column: &Column) -> Result<Sql>;
+
+    /// Reads the type of a routine's variable.
+    fn variable_type(&self, schema: &Schema, reader: &mut Reader) -> Result<Type>;
+
+    /// Converts a value for such a variable.
+    fn for_variable(&self, analyzer: &mut Analyzer<'_>, value: Typed, ty: Type) -> Result<Typed>;
 
     /// The SQL of a value, or of DEFAULT, for a column that numbers its rows.
     fn number(

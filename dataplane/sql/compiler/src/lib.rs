@@ -6,6 +6,7 @@
 //! - `reader` wraps the `sqlparser` crate, and `statement` chooses what handles a statement.
 //! - `analyze` turns queries and writes of rows into a `tree`, and `define` handles changes of the schema.
 //! - `schema` reads the definitions that SQLite stores.
+//! - [`routine`] reads the bodies of functions and triggers.
 //! - `postgres` and [`mysql`] have the rules and the catalog of each `dialect`.
 //!
 //! A caller limits the memory and the time of a translation with `orion-heap`.
@@ -17,11 +18,13 @@ mod define;
 mod depth;
 mod dialect;
 mod grammar;
+pub mod literals;
 mod long_insert;
 pub mod mysql;
 mod plan;
 mod postgres;
 mod reader;
+pub mod routine;
 mod schema;
 mod sql;
 mod statement;
@@ -29,9 +32,10 @@ mod statement;
 mod tests;
 mod tree;
 
-pub use plan::{Argument, Assigned, Column, Counting, Effect, Number, Plan, SessionCall, Step};
+pub use plan::{Argument, Assigned, Column, Counting, Effect, Invocation, Number, Plan, SessionCall, Step};
 pub use postgres::copy::{Copy, CopyFormat};
-pub use schema::{Object, Schema};
+pub use schema::definitions::{Routine, Sequence, Trigger};
+pub use schema::{Counter, Object, Schema};
 pub use statement::translate;
 
 use mysql::dialect::Mysql;

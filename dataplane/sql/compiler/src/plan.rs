@@ -7,8 +7,26 @@ use std::sync::Arc;
 /// How to run a statement on the schema that it was translated for.
 #[derive(Debug, Default)]
 pub struct Plan {
-    /// Several steps must run in one transaction. The last one has the result.
+    /// Several steps must run in one transaction.
     pub steps: Vec<Step>,
+    /// How many steps follow the one that has the result.
+    pub trailing_steps: usize,
+    /// Whether each step takes the context of routines as one more argument.
+    pub needs_context: bool,
+    /// The sequence that stands for the rowids which it generates.
+    pub numbered: Option<String>,
+    /// Whether it changes the schema.
+    pub defines: bool,
+    /// Whether it needs the table of notifications, which must exist before it begins.
+    pub notifies: bool,
+    /// Whether it calls a routine that may write, or a trigger for statements.
+    pub writes_by_routine: bool,
+    /// The body of a DO block, which runs in place of the steps.
+    pub block: Option<String>,
+    /// In MySQL's dialect, whether the first step counts the rows that the result has without its limit.
+    pub counts_found: bool,
+    /// Whether it turns a `bytea` into a text, which depends on `bytea_output`.
+    pub formats_bytes: bool,
     /// The command tag without its count.
     pub tag: &'static str,
     /// What the statement does.
@@ -69,6 +87,8 @@ pub enum Counting {
     Nothing,
     /// As SQLite does.
     Rows,
+    /// The sum over all steps.
+    Steps,
     /// INSERT IGNORE.
     Ignore,
     /// UPDATE.
@@ -95,12 +115,21 @@ pub enum Number {
 /// A call of a function that acts on the connection, such as `set_config` or `pg_advisory_lock`.
 #[derive(Debug)]
 pub struct SessionCall {
-    /// The name of the function.
-    pub function: String,
+    /// What is called.
+    pub function: Invocation,
     /// How many arguments it has.
     pub arguments: usize,
     /// The column that gets its result.
     pub column: usize,
+}
+
+/// What a [`SessionCall`] calls.
+#[derive(Debug)]
+pub enum Invocation {
+    /// A function of the dialect, by its name.
+    BuiltIn(String),
+    /// A routine that needs the connection, by its oid.
+    Routine(u32),
 }
 
 /// A statement in SQLite's dialect.
@@ -110,6 +139,8 @@ pub struct Step {
     pub sql: String,
     /// How many of the plan's arguments it takes.
     pub arguments: usize,
+    /// Whether later steps get its rows as an [`Argument::Rows`].
+    pub is_kept: bool,
 }
 
 /// What a statement does. This decides how it runs, and never whether it may.
@@ -135,6 +166,10 @@ pub enum Argument {
     Session,
     /// The rows of a part of the catalog.
     Text(Arc<str>),
+    /// The variable of a routine with this index.
+    Variable(usize),
+    /// A JSON array of the rows of the step with this index, each of which is one JSON array.
+    Rows(usize),
 }
 
 /// A column of a result.

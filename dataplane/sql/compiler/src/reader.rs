@@ -158,6 +158,7 @@ impl Reader {
                 Token::Mul => word == "*",
                 Token::Eq => word == "=",
                 Token::SemiColon => word == ";",
+                Token::Mod => word == "%",
                 _ => false,
             },
         )
@@ -247,6 +248,26 @@ impl Reader {
         Ok((result, self.source.get(start..end).unwrap_or_default().to_owned()))
     }
 
+    /// In MySQL's dialect, removes all that is left, and returns its text without the marks of comments that count as text.
+    pub fn remainder(&mut self) -> String {
+        let (mut text, mut end) = (String::new(), None);
+        while self.parser.peek_token_ref().token != Token::EOF {
+            let span = self.parser.next_token().span;
+            let (start, stop) = (span.start.column as usize, span.end.column as usize);
+            let blank = self
+                .source
+                .get(end.replace(stop).unwrap_or(start)..start)
+                .unwrap_or_default();
+            text += if blank.contains("*/") || blank.contains("/*") {
+                " "
+            } else {
+                blank
+            };
+            text += self.source.get(start..stop).unwrap_or_default();
+        }
+        text
+    }
+
     /// Removes any one token.
     pub fn skip(&mut self) -> Result<()> {
         match self.is_at_end() {
@@ -294,8 +315,39 @@ impl Reader {
         self.parser.parse_query().map_err(syntax)
     }
 
-    pub fn ty(&mut self) -> Result<Type> {
-        type_of(&self.parser.parse_data_type().map_err(syntax)?)
+    /// Reads a type, and returns it with the oid of its domain.
+    pub fn ty(&mut self, schema: &crate::Schema) -> Result<(Type, Option<u32>)> {
+        schema.type_of(&self.parser.parse_data_type().map_err(syntax)?)
+    }
+
+    /// Goes back to an earlier index of the parser.
+    pub fn return_to(&mut self, index: usize) {
+        while self.parser.index() > index {
+            self.parser.prev_token();
+        }
+    }
+
+    pub fn sees_number(&self) -> bool {
+        matches!(
+            self.parser.peek_token_ref().token,
+            Token::Minus | Token::Number(..)
+        )
+    }
+
+    /// Reads a whole number with its sign.
+    pub fn integer(&mut self) -> Result<i64> {
+        let sign = if self.parser.consume_token(&Token::Minus) {
+            "-"
+        } else {
+            ""
+        };
+        let text = format!("{sign}{}", self.constant()?);
+        text.parse().map_err(|_| {
+            Error::new(
+                state::NUMERIC_VALUE_OUT_OF_RANGE,
+                format_args!("value \"{text}\" is out of range for type bigint"),
+            )
+        })
     }
 
     /// Reads a string, a number or a word.
@@ -304,6 +356,7 @@ impl Reader {
             Token::SingleQuotedString(text) | Token::EscapedStringLiteral(text) | Token::Number(text, _) => {
                 text.clone()
             }
+            Token::DollarQuotedString(text) => text.value.clone(),
             _ => return self.name(),
         };
         self.parser.advance_token();

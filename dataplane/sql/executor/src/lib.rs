@@ -5,11 +5,13 @@
 //! - A [`Belief`] is the schema that a connection translates for, with the node's [`Caches`].
 //! - A [`Transaction`] begins in SQLite only when a statement needs it.
 //! - [`Limits`] bound the work for one statement.
+//! - [`routines`] runs functions, triggers and DO blocks.
 //! - [`Memory`] counts what a connection keeps, and an [`Error`] has the SQLSTATE of each cause.
 
 mod error;
 mod limits;
 mod memory;
+pub mod routines;
 mod schemas;
 mod stream;
 mod transaction;

@@ -21,6 +21,11 @@ impl Limits {
         Limits(limits)
     }
 
+    /// How long a statement may take.
+    pub fn time(&self) -> Duration {
+        self.0.time
+    }
+
     /// Runs `work` on an input of `bytes` bytes. It may run twice. The [`Charge`] covers its result.
     pub fn run<T, E: Into<Error>>(
         &self,

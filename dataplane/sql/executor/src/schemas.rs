@@ -61,12 +61,17 @@ impl Weighter<Arc<str>, Arc<Schema>> for BySize {
 
 impl<C> Weighter<u64, Arc<Translation<C>>> for BySize {
     fn weight(&self, _: &u64, translation: &Arc<Translation<C>>) -> u64 {
-        let catalog = translation.plan.arguments.iter().map(|argument| match argument {
-            Argument::Text(rows) => rows.len(),
-            _ => 0,
-        });
-        (2 * translation.plan.size() + translation.text.len() + catalog.sum::<usize>()) as u64
+        (weight(&translation.plan) + translation.text.len()) as u64
     }
+}
+
+/// The memory of a plan with its part of the catalog.
+pub(crate) fn weight(plan: &Plan) -> usize {
+    let catalog = plan.arguments.iter().map(|argument| match argument {
+        Argument::Text(rows) => rows.len(),
+        _ => 0,
+    });
+    2 * plan.size() + catalog.sum::<usize>()
 }
 
 impl<C> Caches<C> {

@@ -48,6 +48,13 @@ impl Transaction {
         std::iter::once(begin.to_owned()).chain(savepoints).collect()
     }
 
+    /// Adds a savepoint before all writes, unless it is too late for that.
+    pub fn mark_start(&mut self, name: &str) -> bool {
+        self.early_savepoints
+            .extend((!self.has_begun).then(|| name.to_owned()));
+        !self.has_begun
+    }
+
     /// Runs a command for the savepoint `name`, which is in SQLite's dialect.
     pub async fn savepoint(
         &mut self,

@@ -30,7 +30,7 @@ pub fn write(elements: impl IntoIterator<Item = Result<Value>>, ty: Type) -> Res
 }
 
 /// The elements of an array in its working form.
-pub(crate) fn read(value: Raw<'_>, ty: Type) -> Result<impl Iterator<Item = Result<Value>>> {
+pub fn read(value: Raw<'_>, ty: Type) -> Result<impl Iterator<Item = Result<Value>>> {
     let mismatch = move || raw::mismatch(value, &ty.sql_name());
     let array = parse(raw::string(value)?).ok_or_else(mismatch)?;
     Ok(array.items().map(move |item| match item.kind() {

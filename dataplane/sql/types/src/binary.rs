@@ -1,5 +1,6 @@
 //! PostgreSQL's binary format.
 
+use crate::network::Address;
 use crate::numeric::Numeric;
 use crate::raw::{self, IntoValue, raw};
 use crate::time::{DAY, Interval, Local, POSTGRES_EPOCH};
@@ -44,9 +45,19 @@ pub fn input(bytes: &[u8], ty: Type) -> Result<Value> {
             .map_err(|_| invalid())?
             .to_string()
             .into_value(),
+        Base::Tid => signed(bytes).into_value(),
+        Base::Inet | Base::Cidr => Address::from_binary(bytes)
+            .ok_or_else(invalid)?
+            .text(base)
+            .into_value(),
+        Base::Tsvector | Base::Tsquery | Base::Regconfig => Err(no_binary_form(ty)),
         Base::Jsonb => as_text(bytes.strip_prefix(&[JSONB_VERSION]).ok_or_else(invalid)?),
         _ => as_text(bytes),
     }
+}
+
+fn no_binary_form(ty: Type) -> Error {
+    Error::unsupported(format_args!("the binary format of {}", ty.sql_name()))
 }
 
 fn from_epoch(micros: i64) -> Option<i64> {
@@ -140,6 +151,9 @@ fn output(value: Raw<'_>, ty: Type, out: &mut Vec<u8>) -> Result<()> {
         }
         Base::Numeric => Numeric::read(value)?.to_binary(out),
         Base::Bytea => out.extend(raw::bytes(value)?),
+        Base::Inet | Base::Cidr => Address::parse(raw::string(value)?, base)?.to_binary(base, out),
+        Base::Tsvector => crate::search::Vector::parse(raw::string(value)?)?.to_binary(out),
+        Base::Tsquery | Base::Regconfig => return Err(no_binary_form(ty)),
         _ if base.is_shape() => out.extend(shapes::read(value)?.to_ewkb()),
         Base::Uuid => out.extend(text::read_uuid(value)?.as_bytes()),
         Base::Char => out.push(raw::bytes(value)?.first().copied().unwrap_or(0)),

@@ -29,7 +29,13 @@ pub fn context(from: Type, to: Type) -> Option<Context> {
         (None, None) if to.shape == Shape::Array || from == to => {
             return context(from.element(), to.element());
         }
+        (Some(Enum), Some(Enum)) => return (from == to).then_some(Implicit),
         (Some(from), Some(to)) if from == to => Implicit,
+        (Some(Cidr), Some(Inet)) | (Some(Citext), Some(Text | Varchar)) | (Some(Text), Some(Regconfig)) => {
+            Implicit
+        }
+        (Some(Regproc), Some(Regprocedure)) | (Some(Regprocedure), Some(Regproc)) => Implicit,
+        (Some(Inet), Some(Cidr)) => Assignment,
         (Some(from), Some(to)) if from.is_number() && to.is_number() => {
             if from < to {
                 Implicit
@@ -78,6 +84,7 @@ pub fn keeps_form(from: Type, to: Type, zone: &Zone) -> bool {
         (from, Int4 | Int8) if from.is_oid() => true,
         (Bool, Int4) | (Jsonb, Json) | (Text | Varchar | Name | Char, Text | Varchar | Bpchar) => true,
         (Float4, Float8) => !from.is_array(),
+        (Enum | Citext, Text | Varchar) | (Text | Varchar, Citext) => true,
         (Timestamp, Timestamptz) | (Timestamptz, Timestamp) => zone.is_utc(),
         _ => false,
     };
@@ -88,7 +95,7 @@ pub(crate) fn in_range(integer: i64, base: Base) -> Result<i64> {
     let fits = match base {
         Base::Int2 => i16::try_from(integer).is_ok(),
         Base::Int4 => i32::try_from(integer).is_ok(),
-        Base::Int8 => true,
+        Base::Int8 | Base::Tid => true,
         _ => u32::try_from(integer).is_ok(),
     };
     fits.then_some(integer)
@@ -178,6 +185,16 @@ fn convert_scalar(value: Raw<'_>, from: Base, to: Base, zone: &Zone) -> Result<V
                 to.ty().sql_name()
             ))),
         },
+        (Base::Inet | Base::Cidr, _) if to == Base::Cidr || to.is_string() => {
+            let address = crate::network::Address::parse(raw::string(value)?, Base::Inet)?;
+            if to == Base::Cidr {
+                address.network()
+            } else {
+                address
+            }
+            .text(Base::Cidr)
+            .into_value()
+        }
         _ if to.is_shape() => shapes::convert(value, to),
         (_, Base::Bytea) if from.is_shape() => shapes::read(value)?.to_ewkb().into_value(),
         (Bpchar, _) if to.is_string() => {

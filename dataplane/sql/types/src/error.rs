@@ -7,8 +7,41 @@ pub mod state {
     macro_rules! states {
         ($($name:ident = $code:literal,)*) => {
             $(#[doc = $code] pub const $name: &str = $code;)*
-            pub(super) const ALL: &[&str] = &[$($code),*];
+            const ALL: &[(&str, &str)] = &[$((stringify!($name), $code)),*];
         };
+    }
+
+    /// LIMIT: the codes that routines have made up, on the whole node.
+    const OTHERS_MAX: usize = 4096;
+
+    /// The code of a condition's name.
+    pub fn named(name: &str) -> Option<&'static str> {
+        ALL.iter()
+            .find(|(known, _)| known.eq_ignore_ascii_case(name))
+            .map(|(_, code)| *code)
+    }
+
+    /// A code of five digits or capitals, which need not be one of those here.
+    pub fn of_code(code: &str) -> Option<&'static str> {
+        static OTHERS: parking_lot::Mutex<Vec<&str>> = parking_lot::Mutex::new(Vec::new());
+        let is_valid = code.len() == 5
+            && code
+                .bytes()
+                .all(|byte| byte.is_ascii_digit() || byte.is_ascii_uppercase());
+        let mut others = is_valid.then(|| OTHERS.lock())?;
+        if let Some(known) = ALL
+            .iter()
+            .map(|(_, code)| code)
+            .chain(others.iter())
+            .find(|known| **known == code)
+        {
+            return Some(known);
+        }
+        if others.len() == OTHERS_MAX {
+            return Some(RAISE_EXCEPTION);
+        }
+        others.push(code.to_owned().leak());
+        others.last().copied()
     }
 
     states! {
@@ -31,6 +64,7 @@ pub mod state {
         INVALID_ARGUMENT_FOR_LOGARITHM = "2201E",
         INVALID_ARGUMENT_FOR_POWER_FUNCTION = "2201F",
         INVALID_ROW_COUNT = "2201W",
+        SEQUENCE_LIMIT_EXCEEDED = "2200H",
         CHARACTER_NOT_IN_REPERTOIRE = "22021",
         INVALID_PARAMETER_VALUE = "22023",
         INVALID_ESCAPE_SEQUENCE = "22025",
@@ -59,6 +93,7 @@ pub mod state {
         DEADLOCK_DETECTED = "40P01",
         INSUFFICIENT_PRIVILEGE = "42501",
         SYNTAX_ERROR = "42601",
+        INVALID_NAME = "42602",
         DUPLICATE_COLUMN = "42701",
         AMBIGUOUS_COLUMN = "42702",
         UNDEFINED_COLUMN = "42703",
@@ -95,6 +130,19 @@ pub mod state {
         ADMIN_SHUTDOWN = "57P01",
         CANNOT_CONNECT_NOW = "57P03",
         RAISE_EXCEPTION = "P0001",
+        NO_DATA_FOUND = "P0002",
+        TOO_MANY_ROWS = "P0003",
+        ASSERT_FAILURE = "P0004",
+        CASE_NOT_FOUND = "20000",
+        RESTRICT_VIOLATION = "23001",
+        EXCLUSION_VIOLATION = "23P01",
+        FUNCTION_EXECUTED_NO_RETURN_STATEMENT = "2F005",
+        DUPLICATE_DATABASE = "42P04",
+        DUPLICATE_SCHEMA = "42P06",
+        DUPLICATE_FUNCTION = "42723",
+        INVALID_FUNCTION_DEFINITION = "42P13",
+        INVALID_OBJECT_DEFINITION = "42P17",
+        OBJECT_IN_USE = "55006",
         INTERNAL_ERROR = "XX000",
         DATA_CORRUPTED = "XX001",
         // Conditions that only MySQL tells apart. The digits are its error number.
@@ -106,11 +154,14 @@ pub mod state {
         CANNOT_DROP = "M1091",
         VALUE_COUNT = "M1136",
         KEY_WITHOUT_LENGTH = "M1170",
+        NO_FULLTEXT_INDEX = "M1191",
         WRONG_USAGE = "M1221",
         CONCAT_CUT = "M1260",
         COLUMN_OUT_OF_RANGE = "M1264",
         DATA_TRUNCATED = "M1265",
         TRUNCATED_VALUE = "M1292",
+        TRIGGER_EXISTS = "M1359",
+        NO_TRIGGER = "M1360",
         NO_DEFAULT = "M1364",
         INCORRECT_VALUE = "M1366",
         TRUNCATE_REFERENCED = "M1701",
@@ -124,6 +175,9 @@ pub type Result<T> = std::result::Result<T, Error>;
 
 /// LIMIT: the part of a value that a message quotes.
 const QUOTED_BYTES_MAX: usize = 200;
+
+const DETAIL: &str = "\nDETAIL:  ";
+const HINT: &str = "\nHINT:  ";
 
 /// An error for the client.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -171,16 +225,35 @@ impl Error {
         Error::new(state::DIVISION_BY_ZERO, "division by zero")
     }
 
+    /// Adds the two further texts of PostgreSQL's errors.
+    pub fn with(mut self, detail: Option<String>, hint: Option<String>) -> Error {
+        for (start, text) in [(DETAIL, detail), (HINT, hint)] {
+            self.message.extend(text.map(|text| format!("{start}{text}")));
+        }
+        self
+    }
+
+    /// The message, the detail and the hint.
+    pub fn parts(&self) -> (&str, Option<&str>, Option<&str>) {
+        let (rest, hint) = self
+            .message
+            .split_once(HINT)
+            .map_or((&*self.message, None), |(rest, hint)| (rest, Some(hint)));
+        let (message, detail) = rest
+            .split_once(DETAIL)
+            .map_or((rest, None), |(message, detail)| (message, Some(detail)));
+        (message, detail, hint)
+    }
+
     /// The message with which a function fails in SQLite, which has no place for the code.
-    pub(crate) fn to_sqlite(&self) -> String {
+    pub fn to_sqlite(&self) -> String {
         format!("{} (SQLSTATE {})", self.message.replace('\0', "\\0"), self.state)
     }
 
     /// Recovers the error of a function from SQLite's message.
     pub fn from_sqlite(message: &str) -> Option<Error> {
         let (message, rest) = message.rsplit_once(" (SQLSTATE ")?;
-        let state = state::ALL.iter().find(|state| rest.starts_with(**state))?;
-        Some(Error::new(state, message))
+        Some(Error::new(state::of_code(rest.get(..5)?)?, message))
     }
 }
 

@@ -66,6 +66,13 @@ pub fn install(connection: &Connection) -> rusqlite::Result<()> {
     connection.create_collation("pg_jsonb", |a, b| {
         ordered([a, b], Json::parse_jsonb, |a, b| a.compare(*b))
     })?;
+    connection.create_collation("pg_inet", |a, b| {
+        ordered(
+            [a, b],
+            |text| crate::network::Address::parse(text, crate::Base::Inet),
+            crate::network::Address::compare,
+        )
+    })?;
     connection.create_collation("pg_array", |a, b| {
         array::compare(a, b).unwrap_or_else(|| a.cmp(b))
     })

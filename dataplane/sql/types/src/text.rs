@@ -1,9 +1,11 @@
 //! PostgreSQL's text format, of literals and on the wire.
 
 use crate::json::{self, Json};
+use crate::network::Address;
 use crate::numeric::Numeric;
 use crate::raw::{self, IntoValue};
-use crate::time::{Interval, Local, format_offset};
+use crate::search;
+use crate::time::{HOUR, Interval, Local, MINUTE, format_offset};
 use crate::{Base, Error, Raw, Result, Type, Value, Zone, array, cast, shapes, state};
 use std::borrow::Cow;
 use std::fmt::{Display, LowerExp, Write};
@@ -30,6 +32,19 @@ pub fn input(text: &str, ty: Type, zone: &Zone) -> Result<Value> {
     };
     match base {
         Base::Bool => boolean(text).ok_or_else(invalid)?.into_value(),
+        Base::Tid => {
+            let pair = text
+                .strip_prefix('(')
+                .and_then(|rest| rest.strip_suffix(')')?.split_once(','));
+            let rowid = pair.and_then(|(block, item)| {
+                Some(i64::from(block.parse::<u32>().ok()?) << 16 | i64::from(item.parse::<u16>().ok()?))
+            });
+            rowid.ok_or_else(invalid)?.into_value()
+        }
+        Base::Inet | Base::Cidr => Address::parse(text, base)?.text(base).into_value(),
+        Base::Tsvector => search::Vector::parse(text)?.to_string().into_value(),
+        Base::Tsquery => search::Query::parse(text)?.to_string().into_value(),
+        Base::Regconfig => search::Language::named(text)?.name().into_value(),
         _ if base.is_whole() => match text.trim_ascii().parse::<i64>() {
             Ok(integer) => cast::integer(Some(integer), base),
             Err(error)
@@ -77,6 +92,7 @@ pub fn output<'a>(value: Raw<'a>, ty: Type, zone: &Zone) -> Result<Cow<'a, str>>
     };
     Ok(match (base, value) {
         (Base::Bool, _) => if raw::boolean(value)? { "t" } else { "f" }.into(),
+        (Base::Tid, Raw::Integer(rowid)) => format!("({},{})", rowid >> 16, rowid & 0xffff).into(),
         (_, Raw::Text(_)) if base.is_oid() => named_oid(value)?.1.into(),
         _ if base.is_whole() => cast::in_range(raw::integer(value)?, base)?.to_string().into(),
         (Base::Numeric, _) => Numeric::read(value)?.to_string().into(),
@@ -96,6 +112,58 @@ pub fn output<'a>(value: Raw<'a>, ty: Type, zone: &Zone) -> Result<Cow<'a, str>>
         (Base::Dynamic | Base::Json | Base::Jsonb, Raw::Real(real)) => float(real, 15).into(),
         _ => raw::string(value)?.into(),
     })
+}
+
+/// The settings that change only how a result is written.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Styles {
+    /// `bytea_output` is `escape`.
+    pub escapes_bytes: bool,
+    /// `IntervalStyle` is `iso_8601`.
+    pub has_iso_intervals: bool,
+}
+
+/// Like [`output`], in these styles.
+pub fn styled<'a>(value: Raw<'a>, ty: Type, zone: &Zone, styles: Styles) -> Result<Cow<'a, str>> {
+    match ty.scalar() {
+        Some(Base::Bytea) if styles.escapes_bytes => {
+            let escaped = |byte: &u8| match byte {
+                b'\\' => r"\\".to_owned(),
+                b' '..=b'~' => char::from(*byte).to_string(),
+                _ => format!("\\{byte:03o}"),
+            };
+            Ok(raw::bytes(value)?.iter().map(escaped).collect())
+        }
+        Some(Base::Interval) if styles.has_iso_intervals => Ok(iso_interval(Interval::read(value)?).into()),
+        _ => output(value, ty, zone),
+    }
+}
+
+fn iso_interval(Interval { months, days, micros }: Interval) -> String {
+    let part = |count: i64, unit: char| {
+        if count == 0 {
+            String::new()
+        } else {
+            format!("{count}{unit}")
+        }
+    };
+    let mut text = format!(
+        "P{}{}{}",
+        part((months / 12).into(), 'Y'),
+        part((months % 12).into(), 'M'),
+        part(days.into(), 'D')
+    );
+    if micros != 0 || text == "P" {
+        text += &format!(
+            "T{}{}",
+            part(micros / HOUR, 'H'),
+            part(micros % HOUR / MINUTE, 'M')
+        );
+        if micros % MINUTE != 0 || micros == 0 {
+            text += &format!("{}S", (micros % MINUTE) as f64 / 1e6);
+        }
+    }
+    text
 }
 
 /// Splits a result of a type such as `regclass`, which is the oid, a space and the name.

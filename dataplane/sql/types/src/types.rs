@@ -19,12 +19,15 @@ pub enum Base {
     Regclass,
     Regtype,
     Regproc,
+    Regprocedure,
+    Regrole,
     Regnamespace,
     Text,
     Varchar,
     Bpchar,
     Name,
     Char,
+    Citext,
     Bytea,
     Date,
     Timestamp,
@@ -36,7 +39,18 @@ pub enum Base {
     Jsonb,
     Geometry,
     Geography,
+    Inet,
+    Cidr,
+    Tsvector,
+    Tsquery,
+    /// The name of a configuration of the text search.
+    Regconfig,
+    /// The rowid that `ctid` shows.
+    Tid,
+    /// A type that a client has defined. Its modifier is its oid, and that of its array is one more.
+    Enum,
     Record,
+    Void,
     /// A string literal, a NULL or a parameter that has not met its type yet.
     Unknown,
     /// A column of SQLite that has no type. Clients see text.
@@ -51,6 +65,8 @@ pub enum Category {
     Array = b'A',
     Boolean = b'B',
     DateTime = b'D',
+    Enum = b'E',
+    Network = b'I',
     Numeric = b'N',
     Pseudo = b'P',
     String = b'S',
@@ -63,7 +79,7 @@ pub enum Category {
 struct Info(Base, &'static str, &'static str, u32, u32, i16, Category);
 
 #[rustfmt::skip]
-static INFO: [Info; 31] = [
+static INFO: [Info; 42] = [
     Info(Base::Bool, "bool", "boolean", 16, 1000, 1, Category::Boolean),
     Info(Base::Int2, "int2", "smallint", 21, 1005, 2, Category::Numeric),
     Info(Base::Int4, "int4", "integer", 23, 1007, 4, Category::Numeric),
@@ -75,12 +91,16 @@ static INFO: [Info; 31] = [
     Info(Base::Regclass, "regclass", "regclass", 2205, 2210, 4, Category::Numeric),
     Info(Base::Regtype, "regtype", "regtype", 2206, 2211, 4, Category::Numeric),
     Info(Base::Regproc, "regproc", "regproc", 24, 1008, 4, Category::Numeric),
+    Info(Base::Regprocedure, "regprocedure", "regprocedure", 2202, 2207, 4, Category::Numeric),
+    Info(Base::Regrole, "regrole", "regrole", 4096, 4097, 4, Category::Numeric),
     Info(Base::Regnamespace, "regnamespace", "regnamespace", 4089, 4090, 4, Category::Numeric),
     Info(Base::Text, "text", "text", 25, 1009, -1, Category::String),
     Info(Base::Varchar, "varchar", "character varying", 1043, 1015, -1, Category::String),
     Info(Base::Bpchar, "bpchar", "character", 1042, 1014, -1, Category::String),
     Info(Base::Name, "name", "name", 19, 1003, 64, Category::String),
     Info(Base::Char, "\"char\"", "\"char\"", 18, 1002, 1, Category::String),
+    // An extension has no fixed oids. These are in the range that PostgreSQL leaves to forks.
+    Info(Base::Citext, "citext", "citext", 9005, 9006, -1, Category::String),
     Info(Base::Bytea, "bytea", "bytea", 17, 1001, -1, Category::Other),
     Info(Base::Date, "date", "date", 1082, 1182, 4, Category::DateTime),
     Info(Base::Timestamp, "timestamp", "timestamp without time zone", 1114, 1115, 8, Category::DateTime),
@@ -90,10 +110,17 @@ static INFO: [Info; 31] = [
     Info(Base::Uuid, "uuid", "uuid", 2950, 2951, 16, Category::Other),
     Info(Base::Json, "json", "json", 114, 199, -1, Category::Other),
     Info(Base::Jsonb, "jsonb", "jsonb", 3802, 3807, -1, Category::Other),
-    // PostGIS has no fixed oids. These are in the range that PostgreSQL leaves to forks.
     Info(Base::Geometry, "geometry", "geometry", 9001, 9002, -1, Category::Other),
     Info(Base::Geography, "geography", "geography", 9003, 9004, -1, Category::Other),
+    Info(Base::Inet, "inet", "inet", 869, 1041, -1, Category::Network),
+    Info(Base::Cidr, "cidr", "cidr", 650, 651, -1, Category::Network),
+    Info(Base::Tsvector, "tsvector", "tsvector", 3614, 3643, -1, Category::Other),
+    Info(Base::Tsquery, "tsquery", "tsquery", 3615, 3645, -1, Category::Other),
+    Info(Base::Regconfig, "regconfig", "regconfig", 3734, 3735, -1, Category::Other),
+    Info(Base::Tid, "tid", "tid", 27, 1010, 6, Category::Other),
+    Info(Base::Enum, "anyenum", "anyenum", 3500, 0, -1, Category::Enum),
     Info(Base::Record, "record", "record", 2249, 2287, -1, Category::Pseudo),
+    Info(Base::Void, "void", "void", 2278, 0, 4, Category::Pseudo),
     Info(Base::Unknown, "unknown", "unknown", 705, 0, -2, Category::Unknown),
     Info(Base::Dynamic, "untyped", "untyped", 25, 1009, -1, Category::Pseudo),
 ];
@@ -150,7 +177,7 @@ impl Base {
 
     /// The types that a client can name.
     pub fn all() -> impl Iterator<Item = Base> {
-        INFO.iter().map(|info| info.0).filter(|base| *base < Base::Record)
+        INFO.iter().map(|info| info.0).filter(|base| *base < Base::Enum)
     }
 
     fn info(self) -> &'static Info {
@@ -194,7 +221,7 @@ impl Base {
 
     /// Whether its working form is an integer.
     pub fn is_whole(self) -> bool {
-        self == Base::Bool || self.is_integer() || self.is_oid()
+        matches!(self, Base::Bool | Base::Tid) || self.is_integer() || self.is_oid()
     }
 }
 
@@ -208,7 +235,8 @@ impl Type {
             });
         }
         let lower = text.trim().to_ascii_lowercase();
-        let mut schemas = ["pg_catalog.", "\"pg_catalog\"."].into_iter();
+        // The types of extensions are in `public`.
+        let mut schemas = ["pg_catalog.", "\"pg_catalog\".", "public.", "\"public\"."].into_iter();
         let lower = schemas.find_map(|it| lower.strip_prefix(it)).unwrap_or(&lower);
         let lower = lower
             .strip_prefix("\"_")
@@ -261,6 +289,7 @@ impl Type {
         let modifier = match (base, &arguments[..]) {
             (Base::Bpchar, []) if name != "bpchar" => 1 + HEADER,
             (_, []) => -1,
+            (Base::Enum, [oid]) => *oid,
             (Base::Float8, [1..=24]) if name == "float" => return Some(Base::Float4.ty()),
             (Base::Float8, [25..=53]) if name == "float" => -1,
             (Base::Varchar | Base::Bpchar, [length @ 1..=10_485_760]) => length + HEADER,
@@ -275,6 +304,19 @@ impl Type {
             modifier,
             ..base.ty()
         })
+    }
+
+    /// The `enum` with this oid.
+    pub fn of_enum(oid: u32) -> Type {
+        Type {
+            modifier: oid.cast_signed(),
+            ..Base::Enum.ty()
+        }
+    }
+
+    /// Whether definitions before format level 7 could not have it.
+    pub fn is_recent(self) -> bool {
+        self.base == Base::Citext || (Base::Inet..=Base::Enum).contains(&self.base)
     }
 
     /// The type with this oid.
@@ -295,6 +337,7 @@ impl Type {
     /// Its oid.
     pub fn oid(self) -> u32 {
         match self.shape {
+            _ if self.base == Base::Enum => self.modifier.cast_unsigned() + u32::from(self.is_array()),
             Shape::Scalar => self.base.info().3,
             Shape::Array => self.base.info().4,
             Shape::Vector => self.vector().2,
@@ -321,10 +364,10 @@ impl Type {
 
     /// Whether PostgreSQL prefers it to the other types of its category.
     pub fn is_preferred(self) -> bool {
-        use Base::{Bool, Float8, Interval, Oid, Text, Timestamptz};
+        use Base::{Bool, Float8, Inet, Interval, Oid, Text, Timestamptz};
         matches!(
             self.scalar(),
-            Some(Bool | Float8 | Interval | Oid | Text | Timestamptz)
+            Some(Bool | Float8 | Inet | Interval | Oid | Text | Timestamptz)
         )
     }
 
@@ -363,6 +406,11 @@ impl Type {
     pub fn plain(self) -> Type {
         Type {
             shape: self.shape,
+            modifier: if self.base == Base::Enum {
+                self.modifier
+            } else {
+                -1
+            },
             ..self.base.ty()
         }
     }
@@ -388,6 +436,8 @@ impl Type {
             Some(Base::Interval) => Some("pg_interval"),
             Some(Base::Jsonb) => Some("pg_jsonb"),
             Some(Base::Bpchar) => Some("RTRIM"),
+            Some(Base::Citext) => Some("NOCASE"),
+            Some(Base::Inet | Base::Cidr) => Some("pg_inet"),
             Some(_) => self.traits.is_caseless.then_some(mysql::COLLATION),
         }
     }

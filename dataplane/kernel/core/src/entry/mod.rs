@@ -68,6 +68,9 @@ pub const COPY_SAFETY_FORMAT: u32 = 7;
 /// The format level from which an encrypted group stores secrets sealed.
 pub const SEALED_SECRET_FORMAT: u32 = 7;
 
+/// The first level with sequences, types, functions and triggers of the PostgreSQL and MySQL dialects.
+pub const ROUTINE_FORMAT: u32 = 7;
+
 /// The level since which a tombstone has its [`LastState`], and a group can [`Inherit`] it.
 pub const TOMBSTONE_FORMAT: u32 = 6;
 

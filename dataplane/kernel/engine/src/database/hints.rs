@@ -82,7 +82,7 @@ impl Hints {
     pub(super) fn is_inline(&self, unit: Unit) -> bool {
         let count_down = |left: i8| (left >= TRIED_ONCE).then(|| left - 1);
         self.long.get(&unit.of_database).is_none_or(|long| {
-            let counted = long.fetch_update(Ordering::Relaxed, Ordering::Relaxed, count_down);
+            let counted = long.try_update(Ordering::Relaxed, Ordering::Relaxed, count_down);
             !counted.is_ok_and(|left| left > 0)
         })
     }

@@ -1,6 +1,7 @@
 //! Binds a statement's arguments to its parameters.
 
 use super::{Code, Error, Kind, Value};
+use orion_extension::Fingerprint;
 use rusqlite::Statement;
 use rusqlite::types::ValueRef;
 use std::collections::HashMap;
@@ -30,34 +31,51 @@ impl Args {
     }
 }
 
+/// A guarded statement may have one more argument than parameters, which is the context of its procedures.
+pub(super) fn split_context<'a>(
+    sql: &str,
+    statement: &Statement<'_>,
+    args: &'a Args,
+) -> (&'a [Value], Option<&'a str>) {
+    match args.positional.split_last() {
+        Some((Value::Text(context), rest))
+            if rest.len() == statement.parameter_count() && Fingerprint::of_guard(sql).is_some() =>
+        {
+            (rest, Some(context))
+        }
+        _ => (&args.positional, None),
+    }
+}
+
 /// Binds every parameter, or reports a missing or surplus argument. `failed` converts SQLite's errors.
 pub(super) fn bind(
     statement: &mut Statement<'_>,
-    args: &Args,
+    positional: &[Value],
+    named: &[(String, Value)],
     failed: impl Fn(rusqlite::Error) -> Error,
 ) -> Result<(), Error> {
     let count = statement.parameter_count();
     // Shells send EXPLAIN without arguments, and the plan does not need them.
     let is_explained = statement.is_explain() != 0;
-    match (args.positional.is_empty(), args.named.is_empty()) {
+    match (positional.is_empty(), named.is_empty()) {
         (false, false) => Err(Error::new(
             Code::ArgsBothPositionalAndNamed,
             Kind::Invalid,
             "positional and named arguments cannot be used together",
         )),
-        (_, true) if args.positional.len() != count && !(is_explained && args.positional.is_empty()) => {
+        (_, true) if positional.len() != count && !(is_explained && positional.is_empty()) => {
             Err(Error::arguments(format!(
                 "the statement has {count} parameters, {} arguments were given",
-                args.positional.len()
+                positional.len()
             )))
         }
         (_, true) => {
-            for (index, value) in args.positional.iter().enumerate() {
+            for (index, value) in positional.iter().enumerate() {
                 set(statement, index + 1, value).map_err(&failed)?;
             }
             Ok(())
         }
-        (true, false) => bind_named(statement, &args.named, count, failed),
+        (true, false) => bind_named(statement, named, count, failed),
     }
 }
 

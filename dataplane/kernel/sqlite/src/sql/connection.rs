@@ -178,6 +178,7 @@ impl Connection {
         }
         set_limits(&self.inner, limits)?;
         functions::install(&self.inner, &self.watch)?;
+        vfs::add_procedures(&self.inner, &(Arc::clone(&self.policy) as _))?;
         let cache_bytes = limits.cache_bytes;
         let (watch, link) = (Arc::clone(&self.watch), Arc::clone(&self.link));
         vfs::watch(&mut self.inner, OPERATIONS_BETWEEN_CHECKS, move |cached_bytes| {
@@ -264,11 +265,13 @@ impl Connection {
         let mut prepared = prepared.map_err(|error| self.loss_or(error))?;
         let mut facts = prepared.facts;
         facts.compares_polygons |= more.compares_polygons;
-        arguments::bind(&mut prepared, args, |error| self.failed(error))?;
+        let (positional, context) = arguments::split_context(sql, &prepared, args);
+        arguments::bind(&mut prepared, positional, &args.named, |error| self.failed(error))?;
         let change = prepared.change.take();
         let source = Source {
             sql,
             facts,
+            context,
             change: change.as_deref(),
         };
         let result = self.run_prepared(&mut prepared, source, wanted, budget, began);
@@ -367,6 +370,7 @@ impl Connection {
                 let source = Source {
                     sql: &rest[..length],
                     facts,
+                    context: None,
                     change: change.as_deref(),
                 };
                 connection

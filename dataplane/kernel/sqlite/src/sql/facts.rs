@@ -167,6 +167,7 @@ pub(super) fn note(facts: &mut Facts, context: &AuthContext<'_>, runs: bool) {
         }
         AuthAction::Function { function_name } => {
             facts.may_hold |= !is_prompt(function_name);
+            facts.writes_rows |= function_name == orion_libsqlite::WRITE;
             // SQLite asks the same for each kind of ALTER TABLE, but rewrites the schema by a function of its
             // own for each.
             facts.renames_table |= function_name == "sqlite_rename_table";

@@ -12,6 +12,8 @@ use super::pragmas::{self, Rule};
 use super::rights::{MAY_READ, Rights};
 use super::targets::Targets;
 use crate::vfs::Link;
+use orion_api::permissions::Action;
+use orion_extension::Scope;
 use orion_libsqlite::{BUILDS_INDEX, MAY_DELETE, USES_TABLE};
 use parking_lot::Mutex;
 use rusqlite::ffi;
@@ -50,6 +52,7 @@ pub(super) struct Policy {
     /// The same for [`Facts::defined`].
     defined: Mutex<Tables>,
     rights: Mutex<Option<Arc<Rights>>>,
+    scope: std::sync::Mutex<Scope>,
 }
 
 /// Tables that were written, in the order of their bits in [`Facts::written`].
@@ -110,6 +113,7 @@ impl Policy {
             tables: Mutex::default(),
             defined: Mutex::default(),
             rights: Mutex::default(),
+            scope: std::sync::Mutex::default(),
             state: Mutex::new(State {
                 phase: Phase::Internal,
                 asked: false,
@@ -201,6 +205,17 @@ impl Policy {
     /// Sets whether clients are kept from changing the change feed's table.
     pub(super) fn protect_change_log(&self, is_on: bool) {
         self.protects_change_log.store(is_on, Ordering::Relaxed);
+    }
+
+    /// Starts the scope of a statement's procedures, and returns the one before it.
+    pub(super) fn replace_scope(&self, scope: Scope) -> Scope {
+        std::mem::replace(
+            &mut self
+                .scope
+                .lock()
+                .unwrap_or_else(std::sync::PoisonError::into_inner),
+            scope,
+        )
     }
 
     /// Takes the reason of the last denial.
@@ -416,6 +431,32 @@ impl Policy {
                  an admin can run `orion db vacuum`, or raise transaction_bytes with `orion db set-limits`"
             )
         })
+    }
+}
+
+impl crate::vfs::Surroundings for Policy {
+    fn scope(&self) -> &std::sync::Mutex<Scope> {
+        &self.scope
+    }
+
+    fn has_right(&self, right: &str, table: &str) -> bool {
+        let Some(rights) = self.rights.lock().clone() else {
+            return true;
+        };
+        let action = match right {
+            "data_read" => Action::DataRead,
+            "data_add" => Action::DataAdd,
+            _ => Action::DataUpdate,
+        };
+        rights
+            .permissions()
+            .check(action, Some(table))
+            .map_err(|reason| self.deny(reason))
+            .is_ok()
+    }
+
+    fn format_level(&self) -> u32 {
+        self.link.backend().format_level()
     }
 }
 

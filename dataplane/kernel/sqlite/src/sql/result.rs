@@ -33,6 +33,8 @@ pub struct StatementResult {
     pub rows_written: u64,
     /// How long it took to prepare and run.
     pub duration: Duration,
+    /// What its procedures tell the client.
+    pub notes: Vec<String>,
 }
 
 /// The sum over statements, including those that failed or were rolled back.

@@ -147,6 +147,14 @@ impl Rights {
                 arg1: Some(table),
                 ..
             } => on(DataDelete, table),
+            AuthAction::CreateView { view_name } | AuthAction::DropView { view_name }
+                if view_name
+                    .to_ascii_lowercase()
+                    .starts_with(orion_lexer::names::ROUTINE) =>
+            {
+                *own = Some(view_name.to_owned());
+                on_all(SchemaUpdate).and_then(|()| all_data())
+            }
             AuthAction::CreateTable { table_name: table }
             | AuthAction::CreateTempTable { table_name: table }
             | AuthAction::CreateView { view_name: table }

@@ -13,7 +13,7 @@ use super::spool::{Spool, Spooler};
 use super::{Code, Error, Kind, Value, words};
 use crate::vfs::{rows_visited, scratch_failed};
 use bytes::Bytes;
-use orion_extension::Fingerprint;
+use orion_extension::{Fingerprint, Scope};
 use rusqlite::types::ValueRef;
 use rusqlite::{Row, Statement, StatementStatus};
 use std::ffi::c_int;
@@ -49,6 +49,8 @@ pub(super) struct Source<'a> {
     /// The text as the client sent it.
     pub(super) sql: &'a str,
     pub(super) facts: Facts,
+    /// The context of its procedures.
+    pub(super) context: Option<&'a str>,
     /// Runs in place of the statement.
     pub(super) change: Option<&'a SchemaChange>,
 }
@@ -75,7 +77,18 @@ impl Connection {
     ) -> Result<StatementResult, Error> {
         let sample = self.sample(source.sql)?;
         self.rows_read.set(0);
-        let result = self.run_within_limits(statement, source, wanted, budget, began);
+        // A change of the schema runs its procedures on another schema than the guard's.
+        let changes_rows = source.change.is_none() && !source.facts.is_command;
+        self.policy.replace_scope(Scope {
+            fingerprint: Fingerprint::of_guard(source.sql).filter(|_| changes_rows),
+            context: source.context.map(str::to_owned),
+            ..Scope::default()
+        });
+        let mut result = self.run_within_limits(statement, source, wanted, budget, began);
+        let notes = self.policy.replace_scope(Scope::default()).notes;
+        if let (Ok(result), Some(_)) = (&mut result, source.context) {
+            result.notes = notes;
+        }
         if result.as_ref().is_err_and(|error| self.will_retry(error)) {
             return result;
         }
@@ -93,7 +106,9 @@ impl Connection {
     fn run_within_limits(
         &self,
         statement: &mut Statement<'_>,
-        Source { sql, facts, change }: Source<'_>,
+        Source {
+            sql, facts, change, ..
+        }: Source<'_>,
         wanted: Wanted,
         budget: &mut Budget,
         began: Instant,
@@ -272,6 +287,7 @@ impl Connection {
             rows_read: self.rows_read.get(),
             rows_written: written,
             duration: began.elapsed(),
+            notes: Vec::new(),
         })
     }
 

@@ -132,10 +132,10 @@ fn loosened(block: &[u8]) -> Option<Vec<u8>> {
     if block.len() >= least {
         return None;
     }
-    let content = lz4_flex::decompress(packed, bytes).ok()?;
+    let content = lz4_flex::block::decompress(packed, bytes).ok()?;
     let (head, tail) = content.split_at_checked(least)?;
     // Only the last sequence may lack a match, so the head joins the literals of the tail's first one.
-    let tail = lz4_flex::compress(tail);
+    let tail = lz4_flex::block::compress(tail);
     let (token, mut rest) = tail.split_first()?;
     let mut literals = usize::from(token >> 4);
     let mut goes_on = literals == LONG;
@@ -173,10 +173,10 @@ mod tests {
                 content.extend(std::iter::repeat_n(byte, times));
                 content.extend(others.into_iter().filter(|_| is_mixed));
             }
-            let block = lz4_flex::compress_prepend_size(&content);
+            let block = lz4_flex::block::compress_prepend_size(&content);
             let stored = loosened(&block).unwrap_or(block);
             prop_assert!(stored.len() * RATIO_MAX >= content.len());
-            prop_assert_eq!(lz4_flex::decompress_size_prepended(&stored).expect("LZ4"), content);
+            prop_assert_eq!(lz4_flex::block::decompress_size_prepended(&stored).expect("LZ4"), content);
         }
     }
 
@@ -186,9 +186,9 @@ mod tests {
             let mut content = vec![0; 16_000];
             let unlike = (0..literals).map(|at: u64| xxhash_rust::xxh3::xxh3_64(&at.to_le_bytes()) as u8);
             content.splice(2000..2000 + literals as usize, unlike);
-            let loose = loosened(&lz4_flex::compress_prepend_size(&content)).expect("too short");
+            let loose = loosened(&lz4_flex::block::compress_prepend_size(&content)).expect("too short");
             assert!(
-                lz4_flex::decompress_size_prepended(&loose).expect("LZ4") == content,
+                lz4_flex::block::decompress_size_prepended(&loose).expect("LZ4") == content,
                 "{literals}"
             );
         }

@@ -190,7 +190,7 @@ impl DatabaseImage {
     }
 
     fn decode(content: &[u8]) -> Option<DatabaseImage> {
-        let content = Bytes::from(lz4_flex::decompress_size_prepended(content).ok()?);
+        let content = Bytes::from(lz4_flex::block::decompress_size_prepended(content).ok()?);
         let message = ImageMessage::decode(content).ok()?;
         let versions = message.versions.into_iter().map(Version);
         Some(DatabaseImage {
@@ -222,7 +222,7 @@ impl Bases {
             pages,
             records: image.records,
         };
-        let plain = lz4_flex::compress_prepend_size(&message.encode_to_vec());
+        let plain = lz4_flex::block::compress_prepend_size(&message.encode_to_vec());
         let (form, content) = match self.keys().for_sealing(database) {
             Some(key) => (SEALED, key.seal(database.as_bytes(), &plain)),
             None => (PLAIN, plain),

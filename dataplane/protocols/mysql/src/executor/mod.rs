@@ -1,6 +1,8 @@
 //! Runs the statements of a connection that has logged in.
 
 mod database;
+mod locks;
+mod steps;
 mod transaction;
 
 use crate::Server;
@@ -12,6 +14,7 @@ use crate::rows::{Reply, Rows};
 use crate::variables::{Typed, VERSION, Variables};
 use crate::wire::Wire;
 use database::Database;
+use locks::Locks;
 use orion_api::Value;
 use orion_session::cancel::secret_of;
 use orion_sql_compiler::Column;
@@ -41,6 +44,8 @@ pub(crate) struct Executor<'a> {
     pub variables: Variables,
     /// Whether LOCK TABLES has run, and UNLOCK TABLES has not.
     has_locked_tables: bool,
+    locks: Option<Locks>,
+    pub found_rows: i64,
     last_insert_id: i64,
     row_count: i64,
     warnings: Vec<String>,
@@ -58,15 +63,7 @@ impl<'a> Executor<'a> {
         let address = wire.socket.address();
         let database = match Database::open(server, &client, address, name).await {
             // The token is valid, because these checks come after its own.
-            Err(error)
-                if name.is_empty()
-                    && matches!(
-                        error.state,
-                        state::INVALID_CATALOG_NAME | state::INSUFFICIENT_PRIVILEGE
-                    ) =>
-            {
-                None
-            }
+            Err(error) if name.is_empty() && is_absent(&error) => None,
             opened => Some(opened?),
         };
         wire.socket
@@ -80,6 +77,8 @@ impl<'a> Executor<'a> {
             transaction: None,
             memory: Memory::new(wire.socket.new_reservation()),
             has_locked_tables: false,
+            locks: None,
+            found_rows: 0,
             last_insert_id: 0,
             row_count: -1,
             warnings: Vec::new(),
@@ -119,6 +118,7 @@ impl<'a> Executor<'a> {
 
     pub async fn reset(&mut self) {
         self.roll_back().await;
+        self.release_locks().await;
         (self.variables, self.has_locked_tables, self.last_insert_id) = (Variables::default(), false, 0);
     }
 
@@ -150,6 +150,7 @@ impl<'a> Executor<'a> {
             "version()" => text(VERSION),
             "connection_id()" => Value::Integer(self.client.handshake.id.into()),
             "last_insert_id()" | "@@last_insert_id" | "@@identity" => Value::Integer(self.last_insert_id),
+            "found_rows()" => Value::Integer(self.found_rows),
             "row_count()" => Value::Integer(self.row_count),
             _ if name.ends_with("user()") && !name.starts_with('@') => {
                 text(&format!("{}@%", self.client.user))
@@ -166,6 +167,7 @@ impl<'a> Executor<'a> {
         let value = |slot: &Slot| match slot {
             Slot::Parameter => Ok(parameters.next().unwrap_or(Typed::NULL)),
             Slot::Variable(name) => self.variable(name),
+            Slot::Literal(value) => Ok(Typed::of(value.clone())),
         };
         statement.slots.iter().map(value).collect()
     }
@@ -198,6 +200,7 @@ impl<'a> Executor<'a> {
         command: &Command,
         parameters: Vec<Typed>,
     ) -> Result<Reply, Error> {
+        self.check_locks()?;
         self.variables.check_readable(&statement.text, &parameters)?;
         if *command != Command::ShowWarnings {
             self.warnings.clear();
@@ -210,7 +213,12 @@ impl<'a> Executor<'a> {
             self.variables.check_collation()?;
         }
         let reply = match matches!(command, Command::Sql | Command::Definition) || is_probe {
-            true => self.sql(statement, parameters).await,
+            true => match statement.asked_database(parameters.first().map(|first| &first.value)) {
+                Some(name) if name != self.database() => {
+                    Box::pin(self.sql_about(&name, statement, parameters)).await
+                }
+                _ => self.sql(statement, parameters).await,
+            },
             false => Box::pin(self.control(command, parameters)).await,
         };
         if *command == Command::Definition && reply.as_ref().is_err_and(|it| it.state != state::SYNTAX_ERROR)
@@ -227,16 +235,46 @@ impl<'a> Executor<'a> {
         reply
     }
 
+    /// Runs a query for whether a database exists in that database, because a catalog lists no other.
+    async fn sql_about(
+        &mut self,
+        name: &str,
+        statement: &Statement,
+        parameters: Vec<Typed>,
+    ) -> Result<Reply, Error> {
+        let other = match self.other_database(name).await {
+            Ok(other) => other,
+            Err(error) if self.database.is_none() || !is_absent(&error) => return Err(error),
+            Err(_) => return self.sql(statement, parameters).await,
+        };
+        let (database, transaction) = (self.database.replace(other), self.transaction.take());
+        let reply = self.sql(statement, parameters).await;
+        (self.database, self.transaction) = (database, transaction);
+        reply
+    }
+
     async fn sql(&mut self, statement: &Statement, parameters: Vec<Typed>) -> Result<Reply, Error> {
         let (values, modes) = (self.values(statement, parameters)?, self.variables.modes());
+        let lifted = statement.lifted();
+        let literals = lifted
+            .as_ref()
+            .map_or(Ok(Vec::new()), |lifted| self.values(lifted, Vec::new()))?;
         let mut attempt = 0;
         loop {
             attempt += 1;
-            let error = match selected(&mut self.database)?.translate(&statement.text, modes, &values) {
-                Ok(translation) => match self.perform(&translation, &values).await {
+            let database = selected(&mut self.database)?;
+            let (translated, values) = match lifted
+                .as_ref()
+                .map(|lifted| database.translate(&lifted.text, modes, &literals))
+            {
+                Some(Ok(translation)) => (Ok(translation), &literals),
+                _ => (database.translate(&statement.text, modes, &values), &values),
+            };
+            let error = match translated {
+                Ok(translation) => match self.perform(&translation, values).await {
                     Err(error) => {
                         let schema = selected(&mut self.database)?.belief.schema();
-                        error::in_mysql_words(error, &translation.plan, &values, schema)
+                        error::in_mysql_words(error, &translation.plan, values, schema)
                     }
                     done => return done,
                 },
@@ -298,14 +336,20 @@ impl<'a> Executor<'a> {
             Command::RollbackTo(name) => self.savepoint(Savepoint::RollBack, name).await?,
             Command::Set(assignments) => self.set(assignments).await?,
             Command::Use(name) => self.use_database(name).await?,
-            Command::RequireDatabase(name) => {
+            Command::RequireDatabase(name, is_optional) => {
                 drop(self.other_database(name).await.map_err(|error| Error {
                     message: format!(
                         "{}; this port creates no databases, so run `orion db create`",
                         error.message
                     ),
                     ..error
-                })?)
+                })?);
+                if !is_optional {
+                    return Err(Error::new(
+                        state::DUPLICATE_DATABASE,
+                        format!("Can't create database '{name}'; database exists"),
+                    ));
+                }
             }
             Command::Cancel(id) => {
                 self.server
@@ -362,6 +406,14 @@ impl<'a> Executor<'a> {
             }
         }))
     }
+}
+
+/// Whether a database does not exist, or the token does not allow it.
+fn is_absent(error: &Error) -> bool {
+    matches!(
+        error.state,
+        state::INVALID_CATALOG_NAME | state::INSUFFICIENT_PRIVILEGE
+    )
 }
 
 fn selected(database: &mut Option<Database>) -> Result<&mut Database, Error> {

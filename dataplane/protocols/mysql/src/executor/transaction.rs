@@ -5,16 +5,16 @@
 //! INVARIANT: if a transaction is lost, the client gets error 1213, which is how MySQL says that it has
 //! rolled back a whole transaction. Tested by `a_lost_transaction_is_reported_as_a_deadlock`.
 
-use super::{Executor, selected};
-use crate::counts::Done;
+use super::steps::Steps;
+use super::{Database, Executor, selected};
+use crate::counts::{Done, integer};
 use crate::rows::{Columns, Reply, Rows};
 use crate::variables::{Typed, size};
 use orion_api::Value;
 use orion_api::hrana::Statement;
 use orion_sql_compiler::mysql::DEFINITION;
-use orion_sql_compiler::{Argument, Effect, Plan};
-use orion_sql_executor::{Error, Options, Savepoint, Translation, now_micros, state};
-use orion_sql_types::timestamp_of_micros;
+use orion_sql_compiler::{Counting, Effect, Invocation, Plan};
+use orion_sql_executor::{Error, Options, Savepoint, Translation, state};
 use std::sync::Arc;
 
 /// SQLite heeds this only outside a transaction. It ends with the stream.
@@ -29,27 +29,21 @@ pub(super) struct Transaction {
     sqlite: orion_sql_executor::Transaction,
     /// Whether SQLite's has begun without foreign keys.
     ignores_references: bool,
+    has_write_lock: bool,
     /// The names of the savepoints, each with its number. A name that is used again moves to the new one,
     /// which it would not do in SQLite.
     savepoints: Vec<(String, u64)>,
 }
 
-fn statements(plan: &Plan, values: &[Typed]) -> Vec<Statement> {
-    let own = plan.arguments.iter().map(|argument| match argument {
-        Argument::Text(rows) => Value::Text(rows.to_string()),
-        _ => timestamp_of_micros(now_micros()),
-    });
-    let arguments = Vec::from_iter(values.iter().map(|it| it.value.clone()).chain(own));
-    let statement = |it: &orion_sql_compiler::Step| {
-        Statement::new(it.sql.clone())
-            .with_args(arguments.iter().take(it.arguments).cloned().collect::<Vec<_>>())
-    };
-    plan.steps.iter().map(statement).collect()
-}
-
 impl Executor<'_> {
     pub(super) fn has_begun(&self) -> bool {
         self.transaction.as_ref().is_some_and(|it| it.sqlite.has_begun())
+    }
+
+    pub(super) fn has_write_lock(&self) -> bool {
+        self.transaction
+            .as_ref()
+            .is_some_and(|transaction| transaction.has_write_lock)
     }
 
     fn check_allowed(&self, plan: &Plan) -> Result<(), Error> {
@@ -75,7 +69,7 @@ impl Executor<'_> {
             plan.effect == Effect::Writes,
         );
         let mut begin = match &mut self.transaction {
-            None if plan.steps.len() > 1 => vec!["BEGIN IMMEDIATE".to_owned()],
+            None if plan.steps.len() > 1 && plan.effect > Effect::Reads => vec!["BEGIN IMMEDIATE".to_owned()],
             None if writes && ignores_references => return Ok(vec![IGNORE_REFERENCES.to_owned()]),
             None => Vec::new(),
             Some(it) if it.sqlite.has_begun() && writes && it.ignores_references != ignores_references => {
@@ -83,7 +77,10 @@ impl Executor<'_> {
                     "foreign_key_checks has changed within the transaction; commit first",
                 ));
             }
-            Some(it) if plan.effect > Effect::Reads => it.sqlite.begin("BEGIN IMMEDIATE"),
+            Some(it) if plan.effect > Effect::Reads => {
+                it.has_write_lock = true;
+                it.sqlite.begin("BEGIN IMMEDIATE")
+            }
             Some(it) if self.variables.needs_snapshot() && plan.reads_tables => it.sqlite.begin("BEGIN"),
             Some(_) => Vec::new(),
         };
@@ -92,6 +89,9 @@ impl Executor<'_> {
             self.transaction
                 .iter_mut()
                 .for_each(|it| it.ignores_references = true);
+        }
+        if plan.steps.len() > 1 && begin.is_empty() && !self.has_begun() {
+            begin.push("BEGIN".to_owned());
         }
         Ok(begin)
     }
@@ -113,9 +113,15 @@ impl Executor<'_> {
             .as_ref()
             .filter(|it| !it.sqlite.has_begun())
             .cloned();
-        let (begin, mut statements) = (self.begin(plan)?, statements(plan, values));
-        let is_alone = self.transaction.is_none();
-        statements.extend((is_alone && plan.steps.len() > 1).then(|| Statement::new("COMMIT")));
+        let (mut begin, is_alone) = (self.begin(plan)?, self.transaction.is_none());
+        let begins = !begin.is_empty();
+        // An error must undo the earlier steps too.
+        let has_savepoint = plan.counting == Counting::Steps && self.has_begun();
+        begin.extend(has_savepoint.then(|| "SAVEPOINT steps".to_owned()));
+        let end = match has_savepoint {
+            true => Some("RELEASE steps"),
+            false => (plan.steps.len() > 1 && !self.has_begun()).then_some("COMMIT"),
+        };
         let options = Options {
             stays_open: self.has_begun(),
             may_commit: is_alone && plan.effect == Effect::Writes,
@@ -132,8 +138,15 @@ impl Executor<'_> {
                 .sum(),
             ..Options::default()
         };
-        let (stream, begins) = (&mut selected(&mut self.database)?.stream, !begin.is_empty());
-        let (mut results, reservation) = match stream.execute_each(begin, statements, options).await {
+        let Database { stream, name, .. } = selected(&mut self.database)?;
+        let steps = Steps {
+            plan,
+            database: name,
+            values,
+            begin,
+            end,
+        };
+        let (mut results, reservation) = match steps.run(stream, options).await {
             Ok(done) => done,
             // SQLite's transaction has nothing yet, so the client's can go on without it.
             Err(error) if begins => {
@@ -141,9 +154,18 @@ impl Executor<'_> {
                 self.transaction = before;
                 return Err(error);
             }
+            Err(error) if has_savepoint && stream.is_open() => {
+                let undo = vec!["ROLLBACK TO steps".to_owned()];
+                if Box::pin(stream.execute(undo, Statement::new("RELEASE steps"), options))
+                    .await
+                    .is_err()
+                {
+                    Box::pin(stream.close()).await;
+                }
+                return Err(error);
+            }
             Err(error) => return Err(error),
         };
-        results.truncate(plan.steps.len());
         if is_alone {
             self.variables.end_transaction();
         }
@@ -162,12 +184,35 @@ impl Executor<'_> {
                 self.affected(),
             )));
         };
+        let more = stream.more_rows(&mut result);
+        for row in result.rows.iter_mut().filter(|_| !plan.calls.is_empty()) {
+            Box::pin(self.make_calls(plan, row)).await?;
+        }
+        let count = results
+            .first()
+            .filter(|_| plan.counts_found)
+            .and_then(|count| count.rows.first());
         Ok(Reply::Rows(Rows {
-            more: stream.more_rows(&mut result),
+            more,
+            found: count.and_then(|row| integer(row)),
             columns: Columns::Translated(Arc::clone(translation)),
             rows: result.rows,
             reservation: Some(reservation),
         }))
+    }
+
+    /// Puts the result of each call into the row that has its arguments.
+    async fn make_calls(&mut self, plan: &Plan, row: &mut [Value]) -> Result<(), Error> {
+        let (mut hidden, shown) = row.split_at_mut(plan.hidden_columns);
+        for call in &plan.calls {
+            let Invocation::BuiltIn(function) = &call.function else {
+                return Err(Error::unsupported("a call of a stored function is not supported"));
+            };
+            let (arguments, rest) = hidden.split_at_mut(call.arguments);
+            shown[call.column] = self.call(function, arguments).await?;
+            hidden = rest;
+        }
+        Ok(())
     }
 
     /// Ends the transaction if the error has cost it, or says so to MySQL's clients.

@@ -9,7 +9,9 @@ use crate::error::{Error, state};
 use crate::sql::{Modes, SetDuration};
 use orion_api::Value;
 use orion_api::hrana::{Column, StatementResult};
-use orion_sql_types::Zone;
+use orion_sql_compiler::Plan;
+use orion_sql_types::text::Styles;
+use orion_sql_types::{Base, Zone};
 use rules::{DEFAULT_ONLY, FIXED, normalized, parse_duration};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,7 +24,11 @@ const TIME_ZONE: &str = "timezone";
 const LOCK_TIMEOUT: &str = "lock_timeout";
 const STATEMENT_TIMEOUT: &str = "statement_timeout";
 
-const DEFAULTS: [(&str, &str); 13] = [
+const BYTEA_OUTPUT: &str = "bytea_output";
+
+const DEFAULTS: [(&str, &str); 15] = [
+    (BYTEA_OUTPUT, "hex"),
+    ("role", "none"),
     ("application_name", ""),
     ("default_tablespace", ""),
     ("jit", "off"),
@@ -73,6 +79,7 @@ pub(crate) struct Settings {
     /// What the values say, kept for each statement. A zone that is not known stays a name.
     dialect: Dialect,
     zone: Option<Arc<Zone>>,
+    path: Option<String>,
     /// The modes that the current transaction has asked for.
     modes: Modes,
     reported: [Option<String>; REPORTED.len()],
@@ -102,6 +109,7 @@ impl Settings {
             undo: None,
             dialect,
             zone: None,
+            path: None,
             modes: Modes::default(),
             reported: Default::default(),
             has_changed: true,
@@ -126,6 +134,17 @@ impl Settings {
         let value = match value {
             Some(value) if self.dialect == Dialect::Postgres && name == TIME_ZONE => {
                 Zone::of_setting(value)?.name().to_owned()
+            }
+            // Tokens decide what a client may do, so it can only be who it is.
+            Some(value)
+                if matches!(name, "role" | "session_authorization")
+                    && self.get("session_authorization") == Some(value) =>
+            {
+                value.to_owned()
+            }
+            Some(value) if self.dialect == Dialect::Postgres && name == "search_path" => value.to_owned(),
+            Some(value @ ("hex" | "escape")) if self.dialect == Dialect::Postgres && name == BYTEA_OUTPUT => {
+                value.to_owned()
             }
             Some(value) => normalized(name, value)?,
             None => self.initial.get(name).cloned().unwrap_or_default(),
@@ -160,6 +179,10 @@ impl Settings {
         } else {
             Dialect::Sqlite
         };
+        self.path = self
+            .get("search_path")
+            .filter(|path| *path != "public")
+            .map(str::to_owned);
         (self.zone, self.has_changed) = (None, true);
     }
 
@@ -175,17 +198,40 @@ impl Settings {
         Ok(Arc::clone(self.zone.insert(zone)))
     }
 
-    /// Some drivers set another style when they connect, and most never read an interval.
-    pub fn check_interval_style(&self) -> Result<(), Error> {
-        match self
-            .get("intervalstyle")
-            .filter(|style| !style.eq_ignore_ascii_case("postgres"))
-        {
-            Some(style) => Err(Error::unsupported(format!(
-                "the IntervalStyle {style} is not supported"
-            ))),
-            None => Ok(()),
+    /// How the rows of a plan are written. Only whole values of a result can have another style than the usual one.
+    pub fn styles(&self, plan: &Plan) -> Result<Styles, Error> {
+        let has = |base, is_array: bool| {
+            plan.columns.iter().any(|column| {
+                column.ty.base == base && (column.ty.is_array() || plan.copy.is_some()) == is_array
+            })
+        };
+        let refuse = |what: &str| {
+            Err(Error::unsupported(format!(
+                "{what} is not supported in this statement"
+            )))
+        };
+        let mut styles = Styles::default();
+        if plan.formats_intervals || has(Base::Interval, true) || has(Base::Interval, false) {
+            match self.get("intervalstyle").unwrap_or_default() {
+                "postgres" => {}
+                "iso_8601" if !plan.formats_intervals && !has(Base::Interval, true) => {
+                    styles.has_iso_intervals = true
+                }
+                style => return refuse(&format!("the IntervalStyle {style}")),
+            }
         }
+        if plan.formats_bytes || has(Base::Bytea, true) || has(Base::Bytea, false) {
+            styles.escapes_bytes = self.get(BYTEA_OUTPUT) == Some("escape");
+            if styles.escapes_bytes && (plan.formats_bytes || has(Base::Bytea, true)) {
+                return refuse("the bytea_output escape");
+            }
+        }
+        Ok(styles)
+    }
+
+    /// The search path, unless it is the usual one.
+    pub fn search_path(&self) -> Option<&str> {
+        self.path.as_deref()
     }
 
     /// Lets a rollback undo the changes from now on, as it does in PostgreSQL's dialect.

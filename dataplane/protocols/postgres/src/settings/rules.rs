@@ -4,7 +4,9 @@
 //! is refused, unless it has a dot, as an application's own settings do
 //! (`a_setting_that_would_change_results_is_refused`).
 
-use super::{DIALECT, ISOLATION, LOCK_TIMEOUT, READ_ONLY, STATEMENT_TIMEOUT, TIME_ZONE, level, switch};
+use super::{
+    BYTEA_OUTPUT, DIALECT, ISOLATION, LOCK_TIMEOUT, READ_ONLY, STATEMENT_TIMEOUT, TIME_ZONE, level, switch,
+};
 use crate::error::{Error, state};
 use crate::values::parse_boolean;
 use std::time::Duration;
@@ -13,7 +15,7 @@ use std::time::Duration;
 const SERVER_VERSION: &str = concat!("14.0 (Orion ", env!("CARGO_PKG_VERSION"), ")");
 
 /// Settings that SET can only give the value that they have.
-pub(super) const FIXED: [(&str, &str); 12] = [
+pub(super) const FIXED: [(&str, &str); 11] = [
     ("in_hot_standby", "off"),
     ("integer_datetimes", "on"),
     ("is_superuser", "off"),
@@ -21,7 +23,6 @@ pub(super) const FIXED: [(&str, &str); 12] = [
     ("lc_ctype", "C"),
     ("max_identifier_length", "63"),
     ("max_index_keys", "32"),
-    ("role", "none"),
     ("server_encoding", "UTF8"),
     ("server_version", SERVER_VERSION),
     ("server_version_num", "140000"),
@@ -29,10 +30,9 @@ pub(super) const FIXED: [(&str, &str); 12] = [
 ];
 
 /// Settings whose other values would change results in PostgreSQL, and are not supported.
-pub(super) const DEFAULT_ONLY: [(&str, &str); 11] = [
+pub(super) const DEFAULT_ONLY: [(&str, &str); 10] = [
     ("array_nulls", "on"),
     ("backslash_quote", "safe_encoding"),
-    ("bytea_output", "hex"),
     ("default_table_access_method", "heap"),
     ("default_with_oids", "off"),
     ("exit_on_error", "off"),
@@ -138,7 +138,9 @@ pub(super) fn normalized(name: &str, value: &str) -> Result<String, Error> {
         "extra_float_digits" if matches!(value.trim().parse(), Ok(1..=3)) => value,
         // These styles read intervals alike. A statement that would show one in the others is refused.
         "intervalstyle" if matches!(&*lower, "postgres" | "postgres_verbose" | "iso_8601") => &lower,
-        "extra_float_digits" | "intervalstyle" => return Err(unsupported()),
+        BYTEA_OUTPUT if lower == "hex" => &lower,
+        "role" if lower == "none" => &lower,
+        "extra_float_digits" | "intervalstyle" | BYTEA_OUTPUT => return Err(unsupported()),
         // Only `replica` turns foreign keys and triggers off.
         "session_replication_role" if lower == "local" => &lower,
         "transaction_isolation" | "transaction_read_only" => {
@@ -147,7 +149,7 @@ pub(super) fn normalized(name: &str, value: &str) -> Result<String, Error> {
             )));
         }
         "replication" => return Err(Error::unsupported("replication connections are not supported")),
-        "session_authorization" => return Err(fixed()),
+        "role" | "session_authorization" => return Err(fixed()),
         _ if let Some(only) = only(&FIXED) => is_same(only, value).then_some(only).ok_or_else(fixed)?,
         _ if let Some(only) = only(&DEFAULT_ONLY) => {
             is_same(only, value).then_some(only).ok_or_else(unsupported)?

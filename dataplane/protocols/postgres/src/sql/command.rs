@@ -30,6 +30,10 @@ pub(crate) enum Command {
     Query(Query),
     /// A statement in PostgreSQL's dialect.
     Typed(Source),
+    /// PREPARE, with the types of the parameters as they were written, and the statement.
+    Prepare(String, Vec<String>, String),
+    /// EXECUTE, with its arguments as they were written.
+    Execute(String, Vec<String>),
     /// FETCH or MOVE, with its tag.
     Fetch(&'static str, String, usize),
     Begin(Modes, Lock),
@@ -87,6 +91,8 @@ impl Command {
             Command::Empty => "",
             Command::Query(query) => query.tag,
             Command::Typed(_) => "DECLARE CURSOR",
+            Command::Prepare(..) => "PREPARE",
+            Command::Execute(..) => "EXECUTE",
             Command::Fetch(tag, ..) => tag,
             Command::Close(_) => "CLOSE CURSOR",
             Command::Begin(..) => "BEGIN",
@@ -381,10 +387,15 @@ fn set(rest: &mut &[Node<'_>]) -> Result<Command, Error> {
         );
     } else if !(take(rest, &["DEFAULT"]) || (name == "timezone" && take(rest, &["LOCAL"]))) {
         let pieces = std::mem::take(rest).iter().map(|node| {
-            if node.is(",") {
-                Ok(", ".into())
-            } else {
-                string(node)
+            match string(node) {
+                _ if node.is(",") => Ok(", ".into()),
+                // Each item is one name, whose case counts if it was quoted.
+                Ok(schema) if name == "search_path" && node.token != Token::Word => {
+                    Ok(orion_sql_types::functions::quote_identifier(&schema)
+                        .into_owned()
+                        .into())
+                }
+                piece => piece,
             }
         });
         value = Some(pieces.collect::<Result<String, Error>>()?);

@@ -120,6 +120,9 @@ impl<'a> Script<'a> {
                 .unwrap_or_default();
             return Ok(source(&text[end..], Some(command::cursor(&head[1..])?)));
         }
+        if (is(0, "PREPARE") && !is(1, "TRANSACTION")) || is(0, "EXECUTE") {
+            return named(&text[words[0].1..], is(0, "PREPARE"));
+        }
         if CONTROL.iter().any(|word| is(0, word)) && !is(1, "CONSTRAINTS") {
             return command::parse(
                 &Statements::new(text).next().transpose()?.unwrap_or_default(),
@@ -128,6 +131,38 @@ impl<'a> Script<'a> {
             );
         }
         Ok(source(text, None))
+    }
+}
+
+/// Reads what follows PREPARE or EXECUTE.
+fn named(text: &str, prepares: bool) -> Result<Command, Error> {
+    let invalid = || Error::syntax("syntax error in PREPARE or EXECUTE");
+    let mut tokens = orion_lexer::postgres::tokens(text)
+        .filter(|(_, is_blank)| !is_blank)
+        .map(|(at, _)| at)
+        .peekable();
+    let name = &text[tokens.next().ok_or_else(invalid)?];
+    let name = name
+        .strip_prefix('"')
+        .and_then(|name| name.strip_suffix('"'))
+        .map_or(name.to_ascii_lowercase(), |name| name.replace("\"\"", "\""));
+    let (mut items, mut depth) = (Vec::new(), 0);
+    while let Some(at) = tokens.next_if(|at| depth > 0 || (items.is_empty() && &text[at.clone()] == "(")) {
+        depth -= usize::from(matches!(&text[at.clone()], ")" | "]"));
+        match (&text[at.clone()], depth) {
+            ("(", 0) | (",", 1) => items.push(at.end..at.end),
+            (_, 0) => {}
+            _ => items.last_mut().ok_or_else(invalid)?.end = at.end,
+        }
+        depth += usize::from(matches!(&text[at], "(" | "["));
+    }
+    let items = items.into_iter().map(|at| text[at].to_owned()).collect();
+    match tokens.next() {
+        Some(at) if prepares && text[at.clone()].eq_ignore_ascii_case("AS") => {
+            Ok(Command::Prepare(name, items, text[at.end..].to_owned()))
+        }
+        None if !prepares && depth == 0 => Ok(Command::Execute(name, items)),
+        _ => Err(invalid()),
     }
 }
 

@@ -89,6 +89,7 @@ impl Cursors {
             }
         }
         output.typed = cursor.typed.clone().filter(|_| tag == "FETCH");
+        output.styles = cursor.styles;
         Ok(output)
     }
 

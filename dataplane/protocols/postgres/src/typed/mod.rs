@@ -4,8 +4,13 @@
 //! fails before it has had an effect, and the schema turns out to be another, it is translated again.
 
 mod cursors;
+mod named;
+mod numbers;
+mod routines;
 
 pub(crate) use cursors::Cursors;
+pub(crate) use named::Named;
+pub(crate) use numbers::Numbers;
 
 use crate::error::{Error, Report, stale_plan, state};
 use crate::executor::{Executor, Work};
@@ -15,9 +20,10 @@ use crate::values::Format;
 use bytes::Bytes;
 use orion_api::Value;
 use orion_api::hrana::Statement;
-use orion_sql_compiler::{Argument, Plan};
+use orion_sql_compiler::{Argument, Invocation, Plan, Step};
 use orion_sql_executor::now_micros;
-use orion_sql_types::{Base, Type, Zone, binary, text, timestamp_of_micros};
+use orion_sql_types::{Type, Zone, binary, text, timestamp_of_micros};
+use std::borrow::Cow;
 use std::sync::Arc;
 
 pub(crate) type Belief = orion_sql_executor::Belief<Arc<[Column]>>;
@@ -34,6 +40,8 @@ pub(crate) struct Call<'a> {
     pub formats: &'a [i16],
     /// The columns that the client expects.
     pub columns: Option<&'a [Column]>,
+    /// The statement of a routine that this is, and the search path of that routine.
+    pub within: Option<(&'a orion_sql_executor::routines::Statement, Option<&'a str>)>,
 }
 
 impl<'a> Call<'a> {
@@ -45,6 +53,7 @@ impl<'a> Call<'a> {
             rows: NO_PARAMETERS,
             formats: &[],
             columns: None,
+            within: None,
         }
     }
 }
@@ -65,9 +74,16 @@ fn decode(row: &[Option<Bytes>], types: &[Type], formats: &[i16], zone: &Zone) -
     row.iter().zip(types).enumerate().map(value).collect()
 }
 
-/// The statements of a plan for each row of parameters. `own` has the arguments that the front end supplies.
-fn statements(plan: &Plan, call: Call<'_>, own: &[Value], zone: &Zone) -> Result<Vec<Statement>, Error> {
-    let mut statements = Vec::with_capacity(plan.steps.len() * call.rows.len());
+/// The statements of some steps for each row of parameters. `own` has the arguments that the front end supplies.
+fn statements(
+    plan: &Plan,
+    steps: &[Step],
+    call: Call<'_>,
+    own: &[Value],
+    context: Option<&Value>,
+    zone: &Zone,
+) -> Result<Vec<Statement>, Error> {
+    let mut statements = Vec::with_capacity(steps.len() * call.rows.len());
     for (index, row) in call.rows.iter().enumerate() {
         let decoded = decode(row, &plan.parameters, call.formats, zone);
         let mut arguments = decoded.map_err(|error| Error {
@@ -75,13 +91,14 @@ fn statements(plan: &Plan, call: Call<'_>, own: &[Value], zone: &Zone) -> Result
             ..error.by_schema()
         })?;
         arguments.extend_from_slice(own);
-        for (number, step) in (1..).zip(&plan.steps) {
-            let mut given = if number == plan.steps.len() {
+        for (number, step) in (1..).zip(steps) {
+            let mut given = if number == steps.len() {
                 std::mem::take(&mut arguments)
             } else {
                 arguments.clone()
             };
             given.truncate(step.arguments);
+            given.extend(context.cloned());
             statements.push(Statement::new(step.sql.clone()).with_args(given));
             orion_heap::checkpoint(64);
         }
@@ -98,20 +115,64 @@ impl Executor {
     ) -> Result<Arc<Translation>, Error> {
         self.belief.update(&mut self.stream).await?;
         let zone = self.settings.zone()?;
-        self.translate(text, &zone, declared)
+        self.translate(
+            Call {
+                declared,
+                ..Call::of(text)
+            },
+            &zone,
+        )
     }
 
     /// Translates a statement for the schema that the connection last saw.
-    pub fn translate(
-        &self,
-        text: &str,
-        zone: &Zone,
-        declared: &[Option<Type>],
-    ) -> Result<Arc<Translation>, Error> {
-        self.belief.translate(text, zone.name(), declared, |schema| {
-            let plan = orion_sql_compiler::translate(text, schema, zone, declared)?;
-            Ok((plan.columns.iter().map(Column::typed).collect(), plan))
-        })
+    pub fn translate(&self, call: Call<'_>, zone: &Zone) -> Result<Arc<Translation>, Error> {
+        let path = call
+            .within
+            .and_then(|(_, path)| path)
+            .or(self.settings.search_path());
+        let environment = call.within.map(|(statement, _)| &*statement.environment);
+        let settings: Cow<'_, str> = match (path, environment) {
+            (None, None) => zone.name().into(),
+            _ => format!("{:?}", (zone.name(), path, environment)).into(),
+        };
+        self.belief
+            .translate(call.text, &settings, call.declared, |schema| {
+                let schema = &path.map_or(schema.clone(), |path| schema.with_path(path));
+                let plan = match environment {
+                    Some(environment) => {
+                        orion_sql_compiler::routine::translate(call.text, schema, zone, environment)?
+                    }
+                    None => orion_sql_compiler::translate(call.text, schema, zone, call.declared)?,
+                };
+                Ok((plan.columns.iter().map(Column::typed).collect(), plan))
+            })
+    }
+
+    /// Runs a statement without parameters. Its plain literals become parameters if that works, so that one translation
+    /// serves all its variants.
+    pub async fn run_simple(&mut self, text: &str, is_last: bool) -> Result<Output, Error> {
+        if let Some((lifted, literals)) = orion_sql_compiler::literals::lifted(text) {
+            let (row, declared): (Vec<_>, Vec<_>) = literals
+                .into_iter()
+                .map(|(text, ty)| (Some(Bytes::from(text)), ty))
+                .unzip();
+            let call = Call {
+                declared: &declared,
+                rows: std::slice::from_ref(&row),
+                ..Call::of(&lifted)
+            };
+            let zone = self.settings.zone()?;
+            if self
+                .translate(call, &zone)
+                .is_ok_and(|own| decode(&row, &own.plan.parameters, &[], &zone).is_ok())
+            {
+                match self.attempt(call, is_last).await {
+                    Err(error) if error.depends_on_schema => {}
+                    done => return done.map_err(|error| error.in_postgres_words(self.belief.schema())),
+                }
+            }
+        }
+        self.run_typed(Call::of(text), is_last).await
     }
 
     pub async fn run_typed(&mut self, call: Call<'_>, is_last: bool) -> Result<Output, Error> {
@@ -129,7 +190,7 @@ impl Executor {
 
     async fn attempt(&mut self, call: Call<'_>, is_last: bool) -> Result<Output, Error> {
         let zone = self.settings.zone()?;
-        let translation = self.translate(call.text, &zone, call.declared)?;
+        let translation = self.translate(call, &zone)?;
         let plan = &translation.plan;
         if call
             .columns
@@ -137,36 +198,15 @@ impl Executor {
         {
             return Err(stale_plan().by_schema());
         }
-        if plan.formats_intervals || plan.columns.iter().any(|column| column.ty.base == Base::Interval) {
-            self.settings.check_interval_style()?;
+        let styles = self.settings.styles(plan)?;
+        if plan.notifies {
+            Box::pin(self.prepare_notifications()).await?;
         }
-        let own: Vec<Value> = plan
-            .arguments
-            .iter()
-            .map(|argument| self.argument(argument))
-            .collect();
-        let bytes = call.rows.iter().flatten().flatten().map(Bytes::len).sum();
-        let (statements, _charge) =
-            (self.belief.limits()).run(bytes, || statements(plan, call, &own, &zone))?;
-        let effect = match plan.effect {
-            orion_sql_compiler::Effect::Reads => Effect::Reads,
-            orion_sql_compiler::Effect::Locks => Effect::Locks,
-            orion_sql_compiler::Effect::Writes => Effect::Writes,
+        let mut output = self.run_steps(plan, call, &zone, is_last).await?;
+        let has_effects = |error| Error {
+            depends_on_schema: false,
+            ..error
         };
-        let work = Work {
-            statements,
-            tag: plan.tag,
-            effect,
-            pins: plan.pins,
-            is_impatient: plan.is_impatient,
-            needs_rows: !plan.calls.is_empty(),
-            // The grant of a lock is a write, which would outdate a snapshot.
-            has_tables: plan.calls.is_empty() || plan.steps.iter().any(|it| it.sql.contains(" FROM ")),
-        };
-        let mut output = self.perform(work, is_last).await?;
-        if plan.columns.is_empty() || plan.copy.as_ref().is_some_and(|copy| copy.insert.is_some()) {
-            output.discard_rows();
-        }
         output.hidden_columns = plan.hidden_columns + plan.unseen_results;
         for row in output
             .result
@@ -178,26 +218,114 @@ impl Executor {
             let mut rest = &hidden[..];
             for call in &plan.calls {
                 let arguments = rest.split_off(..call.arguments).unwrap_or_default();
-                row[call.column] =
-                    Box::pin(self.call(&call.function, arguments, &mut output.warning)).await?;
+                row[call.column] = match &call.function {
+                    Invocation::BuiltIn(name) => {
+                        Box::pin(self.call(name, arguments, &mut output.warning)).await?
+                    }
+                    Invocation::Routine(oid) => self
+                        .call_routine(*oid, arguments.to_vec(), &mut output.notices)
+                        .await
+                        .map_err(has_effects)?,
+                };
             }
             row.drain(..plan.unseen_results);
         }
-        output.notices.extend(
-            plan.notices
-                .iter()
-                .map(|notice| Error::new(state::SUCCESSFUL_COMPLETION, notice.clone())),
-        );
-        output.typed = Some((translation, zone));
+        if let Some(body) = &plan.block {
+            self.run_block(body, &mut output.notices)
+                .await
+                .map_err(has_effects)?;
+        }
+        if plan.columns.is_empty() || plan.copy.as_ref().is_some_and(|copy| copy.insert.is_some()) {
+            output.discard_rows();
+        }
+        let notices = plan
+            .notices
+            .iter()
+            .map(|notice| Error::new(state::SUCCESSFUL_COMPLETION, notice.clone()));
+        output
+            .notices
+            .extend(notices.map(|notice| ("NOTICE".to_owned(), notice)));
+        (output.typed, output.styles) = (Some((translation, zone)), styles);
         Ok(output)
     }
 
-    fn argument(&mut self, argument: &Argument) -> Value {
+    /// Runs the steps of a plan. Each one whose rows are kept needs a request of its own.
+    async fn run_steps(
+        &mut self,
+        plan: &Plan,
+        call: Call<'_>,
+        zone: &Zone,
+        is_last: bool,
+    ) -> Result<Output, Error> {
+        let (mut rest, mut kept, mut notices) = (&plan.steps[..], Vec::new(), Vec::new());
+        let values = call.within.map_or(&[][..], |(statement, _)| &statement.values);
+        let bytes = call.rows.iter().flatten().flatten().map(Bytes::len).sum();
+        let only_draws = plan.tag == "SELECT"
+            && !plan.writes_by_routine
+            && !plan.reads_tables
+            && rest.len() == 1
+            && !plan.defines;
+        let effect = match plan.effect {
+            orion_sql_compiler::Effect::Reads => Effect::Reads,
+            orion_sql_compiler::Effect::Locks => Effect::Locks,
+            orion_sql_compiler::Effect::Writes => Effect::Writes,
+        };
+        loop {
+            let is_kept = rest.first().is_some_and(|step| step.is_kept);
+            let steps = rest
+                .split_off(..if is_kept { 1 } else { rest.len() })
+                .unwrap_or_default();
+            let own = Vec::from_iter(
+                plan.arguments
+                    .iter()
+                    .map(|argument| self.argument(argument, values, &kept)),
+            );
+            let context = plan.needs_context.then(|| self.context(plan, zone));
+            let (statements, _charge) = (self.belief.limits()).run(bytes, || {
+                statements(plan, steps, call, &own, context.as_ref(), zone)
+            })?;
+            let work = Work {
+                statements,
+                tag: plan.tag,
+                effect,
+                pins: plan.pins,
+                is_impatient: plan.is_impatient,
+                needs_rows: is_kept || !plan.calls.is_empty() || call.within.is_some(),
+                // The grant of a lock is a write, which would outdate a snapshot.
+                has_tables: plan.calls.is_empty() || plan.reads_tables,
+                trailing: if is_kept { 0 } else { plan.trailing_steps },
+                is_apart: only_draws && effect == Effect::Writes,
+            };
+            let output = self.perform(work, is_last && !is_kept && kept.is_empty()).await;
+            let mut output = output.map_err(|error| Error {
+                depends_on_schema: error.depends_on_schema && kept.is_empty(),
+                ..error
+            })?;
+            notices.append(&mut output.notices);
+            if is_kept {
+                kept.push(orion_sql_executor::routines::kept_rows(&output.result.rows));
+                continue;
+            }
+            if let (Some(name), Some(number), 1..) = (
+                &plan.numbered,
+                output.result.last_insert_rowid,
+                output.result.affected_row_count,
+            ) {
+                self.note_number(name.clone(), number, true);
+            }
+            output.notices = notices;
+            return Ok(output);
+        }
+    }
+
+    fn argument(&mut self, argument: &Argument, variables: &[Value], kept: &[Value]) -> Value {
         match argument {
             Argument::TransactionTime => timestamp_of_micros(*self.began_at.get_or_insert_with(now_micros)),
             Argument::StatementTime => timestamp_of_micros(now_micros()),
             Argument::Session => Value::Text(self.settings.to_json(0)),
             Argument::Text(rows) => Value::Text(rows.to_string()),
+            Argument::Variable(index) => variables[*index].clone(),
+            Argument::Rows(step) => kept.get(*step).cloned().unwrap_or(Value::Null),
         }
     }
 

@@ -65,7 +65,7 @@ impl ConnectionPermits {
             Entry::Vacant(_) => 0,
         };
         let add = |total| (total < counts.per_node && taken < counts.per_database).then_some(total + 1);
-        match counts.total.fetch_update(Relaxed, Relaxed, add) {
+        match counts.total.try_update(Relaxed, Relaxed, add) {
             Ok(_) => *entry.or_default() += 1,
             Err(total) if total >= counts.per_node => return Err(Full::Node(total)),
             Err(_) => return Err(Full::Database(taken)),

@@ -14,6 +14,7 @@ pub(super) fn statement(result: sql::StatementResult) -> StatementResult {
         rows_written: result.rows_written,
         query_duration_ms: result.duration.as_secs_f64() * 1000.0,
         more_rows: None,
+        notes: result.notes,
     }
 }
 

@@ -7,7 +7,7 @@ use crate::postgres::call::Expansion;
 use crate::reader::{name_of, unsupported};
 use crate::tree::list;
 use crate::tree::scope_bit;
-use crate::tree::{Part, Sql, sql};
+use crate::tree::{Sql, sql};
 use orion_sql_types::cast::Context;
 use orion_sql_types::{Base, Error, Result, Value, state};
 use sqlparser::ast::{
@@ -268,6 +268,12 @@ impl Analyzer<'_> {
         mut arguments: Vec<Typed>,
         decoration: Decoration,
     ) -> Result<Typed> {
+        if let ("min" | "max", [only]) = (name, &arguments[..])
+            && only.ty.is(Base::Enum)
+        {
+            let rank = self.decorated(name, vec![Typed::new(key(only)?, Base::Int4.ty())], decoration)?;
+            return Ok(self.of_rank(rank.sql, only.ty));
+        }
         // PostgreSQL starts a new line for each record or array.
         if let ("json_agg", [only], false) = (name, &mut arguments[..], decoration.is_distinct)
             && (only.ty.is(Base::Record) || only.ty.is_array())

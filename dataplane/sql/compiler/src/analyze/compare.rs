@@ -39,6 +39,13 @@ pub(crate) fn untyped() -> Error {
 /// The SQL by which a value is sorted or grouped.
 pub(crate) fn key(value: &Typed) -> Result<Sql> {
     check_ordered(value.ty)?;
+    if value.ty.is(Base::Enum) {
+        return Ok(crate::routine::procedure(
+            crate::routine::PURE,
+            "rank",
+            [value.ty.modifier.sql(), value.sql.clone()],
+        ));
+    }
     if let Some(members) = &value.members {
         let branch =
             |(member, number): (&String, usize)| sql!(" WHEN {} THEN {}", crate::sql::string(member), number);
@@ -106,13 +113,16 @@ pub(crate) fn comparison_type(operator: &str, left: Type, right: Type) -> Result
         (Some(Unknown), _) => return Ok(right),
         (_, Some(Unknown)) => return Ok(left),
         _ if left == right => return Ok(left),
+        (Some(Base::Inet | Base::Cidr), Some(Base::Inet | Base::Cidr)) => Base::Inet,
         (Some(Bpchar), Some(Varchar)) | (Some(Varchar), Some(Bpchar)) => Bpchar,
         (Some(a), Some(b)) if a.is_string() && b.is_string() => Text,
         (Some(Float4), Some(other)) | (Some(other), Some(Float4)) if other.is_number() => Float8,
         (Some(a), Some(b)) if a.is_number() && b.is_number() => a.max(b),
         (Some(oid), Some(other)) | (Some(other), Some(oid)) if oid.is_oid() && other.is_integer() => Oid,
         (Some(a), Some(b)) if a.is_temporal() && a.max(b) <= Base::Timestamptz && b.is_temporal() => a.max(b),
-        (None, None) if left.base == right.base => return Ok(left.element().array().unwrap_or(left)),
+        (None, None) if left.element() == right.element() => {
+            return Ok(left.element().array().unwrap_or(left));
+        }
         _ => {
             let message = format_args!(
                 "operator does not exist: {} {operator} {}",
@@ -159,8 +169,23 @@ impl Analyzer<'_> {
             self.coerce(left, ty, Context::Implicit)?,
             self.coerce(right, ty, Context::Implicit)?,
         ];
-        let mut keys = keys(&both)?;
-        Ok((keys.remove(0), keys.remove(0)))
+        let [left, right] = &both;
+        let is_equality = matches!(operator, "=" | "<>" | "IS" | "IS NOT");
+        match ty.base {
+            // Equal values have equal texts, and only those can use an index.
+            Base::Enum | Base::Inet | Base::Cidr | Base::Tsvector | Base::Tsquery if is_equality => {
+                Ok((left.sql.clone(), right.sql.clone()))
+            }
+            Base::Enum if !ty.is_array() => Ok((key(left)?, key(right)?)),
+            Base::Enum | Base::Tsvector | Base::Tsquery => Err(Error::unsupported(format_args!(
+                "the order of values of type {}",
+                self.schema.type_name(ty)
+            ))),
+            _ => {
+                let mut keys = keys(&both)?;
+                Ok((keys.remove(0), keys.remove(0)))
+            }
+        }
     }
 
     /// Compares two values or two records with an operator of SQLite.
@@ -215,7 +240,7 @@ impl Analyzer<'_> {
         escape: Typed,
         ignores_case: bool,
     ) -> Result<Typed> {
-        let text = Base::Text.ty();
+        let (text, ignores_case) = (Base::Text.ty(), ignores_case || value.ty.is(Base::Citext));
         if let Some(other) = [&value, &pattern].iter().find(|it| {
             !it.ty
                 .scalar()
@@ -256,6 +281,15 @@ impl Analyzer<'_> {
         check_ordered(ty)?;
         if values.len() == 1 {
             return Ok(values.remove(0));
+        }
+        if ty.is(Base::Enum) {
+            let ranks = values
+                .iter()
+                .map(|value| Ok(Typed::new(key(value)?, Base::Int4.ty())))
+                .collect::<Result<_>>()?;
+            return self
+                .extreme(function, ranks)
+                .map(|rank| self.of_rank(rank.sql, ty));
         }
         if values.len() > 100
             || values

@@ -1,10 +1,11 @@
 //! Expressions.
 
 use super::{Analyzer, Field, SQL_BYTES_MAX, Typed, scope};
-use crate::reader::{self, name_of, parts_of, type_of, unsupported};
-use crate::tree::{Part, Sql, sql};
+use crate::reader::{self, name_of, parts_of, unsupported};
+use crate::tree::{Sql, sql};
 use orion_sql_types::cast::Context;
 use orion_sql_types::{Base, Error, Result, Type, Value, array, state};
+use sqlparser::ast::DataType;
 use sqlparser::ast::{
     self, AccessExpr, BinaryOperator, CastKind, CeilFloorKind, DateTimeField, Expr, InTarget, Subscript,
     TrimWhereField, UnaryOperator,
@@ -94,7 +95,7 @@ impl Analyzer<'_> {
             Expr::Value(value) => self.literal(&value.value),
             Expr::TypedString(typed) => {
                 let value = self.literal(&typed.value.value)?;
-                self.coerce(value, type_of(&typed.data_type)?, Context::Explicit)
+                self.cast_to(value, &typed.data_type)
             }
             Expr::Interval(interval) => self.interval(interval),
             Expr::Cast {
@@ -102,7 +103,7 @@ impl Analyzer<'_> {
                 expr,
                 data_type,
                 format: None,
-            } => self.cast(expr, type_of(data_type)?),
+            } => self.cast(expr, data_type),
             Expr::Collate { expr, collation } => match parts_of(collation).last().map(String::as_str) {
                 Some("C" | "POSIX" | "default" | "ucs_basic") => self.expr(expr),
                 _ => Err(unsupported("the collation", collation)),
@@ -345,11 +346,21 @@ impl Analyzer<'_> {
             SingleQuotedString(text) | EscapedStringLiteral(text) | UnicodeStringLiteral(text) => {
                 Ok(unknown(text))
             }
+            NationalStringLiteral(text) => Ok(Typed::constant(Value::Text(text.clone()), Base::Bpchar.ty())),
             DollarQuotedString(quoted) => Ok(unknown(&quoted.value)),
             Boolean(value) => Ok(Typed::constant(Value::Integer((*value).into()), Base::Bool.ty())),
             Null => Ok(Typed::constant(Value::Null, Base::Unknown.ty())),
             Placeholder(name) => match (reader::parameter_index(name), &self.expansion) {
                 (Some(index), Some(expansion)) => Ok(expansion.arguments[index].clone()),
+                (Some(index), None)
+                    if self.environment.is_some_and(|own| {
+                        own.variables
+                            .get(index)
+                            .is_some_and(|variable| !variable.is_field)
+                    }) =>
+                {
+                    self.variable(index)
+                }
                 (Some(index), None) if index < self.parameters.len() => Ok(self.parameter(index)),
                 _ => Err(Error::new(
                     state::UNDEFINED_PARAMETER,
@@ -369,7 +380,10 @@ impl Analyzer<'_> {
 
     fn interval(&mut self, interval: &ast::Interval) -> Result<Typed> {
         let value = self.expr(&interval.value)?;
-        let is_plain = interval.leading_precision.is_none() && interval.last_field.is_none();
+        let is_plain = interval.leading_precision.is_none()
+            && interval.fractional_seconds_precision.is_none()
+            && !matches!(*interval.value, Expr::Nested(_))
+            && interval.last_field.is_none();
         let text = match (
             value.value().filter(|_| is_plain && value.ty.is(Base::Unknown)),
             &interval.leading_field,
@@ -381,12 +395,22 @@ impl Analyzer<'_> {
         self.coerce(unknown(&text), Base::Interval.ty(), Context::Explicit)
     }
 
-    fn cast(&mut self, expr: &Expr, to: Type) -> Result<Typed> {
-        let value = match expr {
-            Expr::Array(array) if array.named && to.is_array() => self.array(&array.elem, Some(to))?,
+    fn cast(&mut self, mut expr: &Expr, to: &DataType) -> Result<Typed> {
+        while let Expr::Nested(inner) = expr {
+            expr = inner;
+        }
+        let value = match (expr, self.schema.type_of(to)?.0) {
+            (Expr::Array(array), ty) if array.named && ty.is_array() => self.array(&array.elem, Some(ty))?,
             _ => self.expr(expr)?,
         };
-        self.coerce(value, to, Context::Explicit)
+        self.cast_to(value, to)
+    }
+
+    fn cast_to(&mut self, value: Typed, to: &DataType) -> Result<Typed> {
+        let (ty, domain) = self.schema.type_of(to)?;
+        self.note_type(to);
+        let value = self.coerce(value, ty, Context::Explicit)?;
+        self.within_domain(value, domain)
     }
 
     fn unary(&mut self, operator: &UnaryOperator, operand: &Expr) -> Result<Typed> {
@@ -405,6 +429,9 @@ impl Analyzer<'_> {
             }
             (UnaryOperator::Minus, _) => self.call_with("-", &[Some(operand)]),
             (UnaryOperator::Plus, _) => self.call_with("+", &[Some(operand)]),
+            (UnaryOperator::PGPrefixFactorial | UnaryOperator::BitwiseNot | UnaryOperator::PGAbs, _) => {
+                self.call_with(&operator.to_string(), &[Some(operand)])
+            }
             _ => Err(unsupported("the prefix operator", operator)),
         }
     }
@@ -419,6 +446,7 @@ impl Analyzer<'_> {
                 self.like(left, right, Typed::text("\\"), positive == "~~*")?,
                 is_negated,
             )),
+            "~" if left.ty.is(Base::Citext) => self.binary(&format!("{operator}*"), left, right),
             "~" | "~*" => {
                 // The padding of a `char(n)` counts here.
                 let ty = if left.ty.is(Base::Bpchar) {
@@ -439,8 +467,12 @@ impl Analyzer<'_> {
     fn concatenate(&mut self, left: Typed, right: Typed) -> Result<Typed> {
         let is_like_array = |value: &Typed| value.ty.is_array() || value.ty.is(Base::Unknown);
         let is_text = |value: &Typed| value.ty.base.is_string() || value.ty.is(Base::Unknown);
-        let is_own =
-            |a: &Typed, b: &Typed| matches!(a.ty.base, Base::Jsonb | Base::Bytea) && !b.ty.base.is_string();
+        let is_own = |a: &Typed, b: &Typed| {
+            matches!(
+                a.ty.base,
+                Base::Jsonb | Base::Bytea | Base::Tsvector | Base::Tsquery
+            ) && !b.ty.base.is_string()
+        };
         let name = match (
             left.ty.is_array() || right.ty.is_array(),
             is_like_array(&left),
@@ -612,7 +644,10 @@ impl Analyzer<'_> {
                 AccessExpr::Subscript(Subscript::Index { index }) => {
                     let (index, element) = (self.expr(index)?, value.ty.element());
                     match value.ty.is(Base::Jsonb) {
-                        true => self.call("->", vec![value, index])?,
+                        true => {
+                            let key = self.coerce(index, Base::Text.ty(), Context::Assignment)?;
+                            self.call("jsonb_extract_path", vec![value, key])?
+                        }
                         false => Typed {
                             ty: element,
                             ..self.call("_subscript", vec![value, index])?

@@ -9,10 +9,11 @@ use crate::postgres::call::{Expansion, function_name, plain_arguments, zipped};
 use crate::postgres::catalog;
 use crate::reader::{self, Reader, name_of, parts_of, unsupported};
 use crate::schema::{Column, Table};
-use crate::tree::{Part, Sql, sql};
+use crate::tree::{Sql, sql};
 use crate::tree::{list, unless};
 use orion_sql_types::{Base, Error, Result, Type, state};
 use sqlparser::ast::{Expr, Join, JoinConstraint, JoinOperator, TableAlias, TableFactor, TableWithJoins};
+use sqlparser::ast::{FunctionArg, ObjectName};
 use std::sync::Arc;
 
 /// The SQL of an item of FROM, and the names that it adds.
@@ -145,7 +146,7 @@ impl Analyzer<'_> {
                 sample: None,
                 partitions,
                 ..
-            } if with_hints.is_empty() && partitions.is_empty() => (alias, self.table(&parts_of(name))?),
+            } if with_hints.is_empty() && partitions.is_empty() => (alias, self.table(name)?),
             other @ (TableFactor::Table { .. }
             | TableFactor::Function { .. }
             | TableFactor::UNNEST { .. })
@@ -161,12 +162,7 @@ impl Analyzer<'_> {
                 ..
             } => (
                 alias,
-                self.function_rows(
-                    &function_name(name)?,
-                    plain_arguments(&call.args)?,
-                    *with_ordinality,
-                    alias,
-                )?,
+                self.any_function_rows(name, &call.args, *with_ordinality, alias)?,
             ),
             TableFactor::Function {
                 name,
@@ -176,12 +172,7 @@ impl Analyzer<'_> {
                 ..
             } => (
                 alias,
-                self.function_rows(
-                    &function_name(name)?,
-                    plain_arguments(args)?,
-                    *with_ordinality,
-                    alias,
-                )?,
+                self.any_function_rows(name, args, *with_ordinality, alias)?,
             ),
             TableFactor::UNNEST {
                 alias,
@@ -275,6 +266,33 @@ impl Analyzer<'_> {
         Ok((sql!("json_each({}) AS {}", array, alias), relation("", columns)))
     }
 
+    fn any_function_rows(
+        &mut self,
+        name: &ObjectName,
+        arguments: &[FunctionArg],
+        is_numbered: bool,
+        given: &Option<TableAlias>,
+    ) -> Result<Source> {
+        let Some((routine, arguments)) = self.choose_routine(name, arguments)? else {
+            return self.function_rows(
+                &function_name(name)?,
+                plain_arguments(arguments)?,
+                is_numbered,
+                given,
+            );
+        };
+        let alias = self.new_alias();
+        let (sql, columns) = self.routine_rows(routine, &arguments, &alias)?;
+        Ok(named_rows(
+            self.schema.split(&routine.name).1,
+            sql,
+            columns,
+            &alias,
+            is_numbered,
+            given,
+        ))
+    }
+
     fn function_rows(
         &mut self,
         name: &str,
@@ -285,75 +303,56 @@ impl Analyzer<'_> {
         let (arguments, alias) = (self.exprs(arguments)?, self.new_alias());
         let is_whole = |value: &Typed| value.ty.base.is_integer() || value.ty.is(Base::Unknown);
         let kind = DEFINITIONS.get(name).map(|it| it[0].kind);
-        let (sql, mut columns) =
-            if name == "generate_series" && !is_numbered && arguments.iter().all(is_whole) {
-                // SQLite's own function needs no memory for a long series.
-                let (choice, mut arguments) = self.resolve(name, arguments)?;
-                if let Some(Typed { sql, .. }) = arguments.get_mut(2) {
-                    *sql = unless(
-                        &sql!("{} = 0", *sql),
-                        state::INVALID_PARAMETER_VALUE,
-                        "step size cannot equal zero",
-                        &*sql,
-                    );
-                }
-                let value = Typed::new(sql!("{}.value", alias), choice.parameters[0]);
-                (
-                    sql!("generate_series({})", list(arguments.iter().map(|it| &it.sql))),
-                    vec![Field::new("", value)],
-                )
-            } else if kind == Some(Kind::Table) && !is_numbered {
-                self.table_function(name, arguments, &alias)?
-            } else if kind != Some(Kind::Rows) {
-                let value = self.call(name, arguments)?;
-                if value.ty.is(Base::Dynamic) {
-                    return Err(super::compare::untyped());
-                }
-                let column = self.of_element(sql!("({}.value ->> 0)", alias), value.ty);
-                (
-                    sql!("json_each(json_array(json_array({})))", self.element_sql(&value)),
-                    vec![Field::new("", column)],
-                )
-            } else {
-                let mut arrays = match name {
-                    "unnest" => arguments
-                        .into_iter()
-                        .map(|it| self.arrays(name, vec![it]))
-                        .collect::<Result<Vec<_>>>()?
-                        .concat(),
-                    _ => self.arrays(name, arguments)?,
-                };
-                let sql = zipped(
-                    &arrays
-                        .iter()
-                        .map(|array| array.value.sql.clone())
-                        .collect::<Vec<_>>(),
+        let (sql, columns) = if name == "generate_series" && !is_numbered && arguments.iter().all(is_whole) {
+            // SQLite's own function needs no memory for a long series.
+            let (choice, mut arguments) = self.resolve(name, arguments)?;
+            if let Some(Typed { sql, .. }) = arguments.get_mut(2) {
+                *sql = unless(
+                    &sql!("{} = 0", *sql),
+                    state::INVALID_PARAMETER_VALUE,
+                    "step size cannot equal zero",
+                    &*sql,
                 );
-                for (index, array) in arrays.iter_mut().enumerate() {
-                    array.value =
-                        self.of_element(sql!("({}.value ->> {})", alias, index), array.value.ty.element());
-                }
-                (sql, arrays)
-            };
-        let label = given
-            .as_ref()
-            .filter(|_| columns.len() == 1)
-            .map_or(name.to_owned(), |alias| name_of(&alias.name));
-        columns
-            .iter_mut()
-            .filter(|column| column.name.is_empty())
-            .for_each(|column| column.name.clone_from(&label));
-        columns.extend(is_numbered.then(|| {
-            Field::new(
-                "ordinality",
-                Typed::new(sql!("({}.key + 1)", alias), Base::Int8.ty()),
+            }
+            let value = Typed::new(sql!("{}.value", alias), choice.parameters[0]);
+            (
+                sql!("generate_series({})", list(arguments.iter().map(|it| &it.sql))),
+                vec![Field::new("", value)],
             )
-        }));
-        let relation = Relation {
-            is_value: columns.len() == 1,
-            ..relation(name, columns)
+        } else if kind == Some(Kind::Table) && !is_numbered {
+            self.table_function(name, arguments, &alias)?
+        } else if kind != Some(Kind::Rows) {
+            let value = self.call(name, arguments)?;
+            if value.ty.is(Base::Dynamic) {
+                return Err(super::compare::untyped());
+            }
+            let column = self.of_element(sql!("({}.value ->> 0)", alias), value.ty);
+            (
+                sql!("json_each(json_array(json_array({})))", self.element_sql(&value)),
+                vec![Field::new("", column)],
+            )
+        } else {
+            let mut arrays = match name {
+                "unnest" => arguments
+                    .into_iter()
+                    .map(|it| self.arrays(name, vec![it]))
+                    .collect::<Result<Vec<_>>>()?
+                    .concat(),
+                _ => self.arrays(name, arguments)?,
+            };
+            let sql = zipped(
+                &arrays
+                    .iter()
+                    .map(|array| array.value.sql.clone())
+                    .collect::<Vec<_>>(),
+            );
+            for (index, array) in arrays.iter_mut().enumerate() {
+                array.value =
+                    self.of_element(sql!("({}.value ->> {})", alias, index), array.value.ty.element());
+            }
+            (sql, arrays)
         };
-        Ok((sql!("{} AS {}", sql, alias), relation))
+        Ok(named_rows(name, sql, columns, &alias, is_numbered, given))
     }
 
     /// The call of one of SQLite's table functions, and its columns.
@@ -381,7 +380,8 @@ impl Analyzer<'_> {
         ))
     }
 
-    fn table(&mut self, path: &[String]) -> Result<Source> {
+    fn table(&mut self, written: &ObjectName) -> Result<Source> {
+        let path = &parts_of(written);
         let name = path.last().cloned().unwrap_or_default();
         let entry = self.dialect.catalog_entry(path, self.expansion.is_some());
         let shared = self
@@ -389,24 +389,68 @@ impl Analyzer<'_> {
             .iter_mut()
             .rev()
             .find(|shared| path.len() == 1 && shared.name == name && self.expansion.is_none());
+        let oid = entry
+            .filter(|_| shared.is_none())
+            .map(|entry| catalog::oid_of(entry.name));
         let shared = match (shared, entry) {
             (Some(shared), _) => {
                 shared.uses += 1;
                 shared.clone()
             }
             (None, Some(entry)) => self.catalog_relation(entry)?,
-            (None, None) => return self.stored_table(self.schema.table(path)?, name),
+            (None, None)
+                if self.schema.find(path).is_none()
+                    && let Ok(counter) = self
+                        .schema
+                        .name_of(path)
+                        .and_then(|name| self.schema.counter_named(&name)) =>
+            {
+                let last = self.procedure(
+                    crate::routine::READ,
+                    "pg_sequence_last_value",
+                    [crate::sql::string(&self.schema.full_path(&counter.name))],
+                );
+                let next = self.procedure(
+                    crate::routine::READ,
+                    "last_value",
+                    [crate::sql::string(&self.schema.full_path(&counter.name))],
+                );
+                let columns = [
+                    ("last_value", next, Base::Int8),
+                    ("log_cnt", sql!("0"), Base::Int8),
+                    ("is_called", sql!("({} NOT NULL)", last), Base::Bool),
+                ];
+                let items = columns.map(|(name, sql, base)| Field::new(name, Typed::new(sql, base.ty())));
+                return self.derived(&name, Rows::new(items.into(), Sql::default()));
+            }
+            (None, None) => {
+                let table = self.schema.table(path)?;
+                self.note_name(written, &table.name);
+                return self.stored_table(table, name);
+            }
         };
         let alias = self.new_alias();
         Ok((
             sql!("{} AS {}", shared.sql_name, alias),
-            relation(&name, columns_of(&shared.columns, &alias, self.scopes.len())),
+            Relation {
+                oid,
+                ..relation(&name, columns_of(&shared.columns, &alias, self.scopes.len()))
+            },
         ))
     }
 
     fn stored_table(&mut self, table: &Table, name: String) -> Result<Source> {
         let view = table.view.as_ref();
         self.plan.reads_tables = true;
+        if let Some(view) = view.filter(|_| self.schema.has_hidden_calls()) {
+            self.plan.needs_context = true;
+            if crate::schema::tokens::words(&view.query)
+                .iter()
+                .any(|word| word == crate::routine::WRITE)
+            {
+                self.note_effect(crate::Effect::Writes);
+            }
+        }
         if let Some((zone, source)) = view.and_then(|view| view.zone.as_ref().zip(view.source.as_ref())) {
             self.uses_zone = true;
             // The stored query is for the time zone of the connection that created it.
@@ -429,24 +473,21 @@ impl Analyzer<'_> {
             ));
         }
         Ok((
-            sql!("{} AS {}", Sql::table(&table.name), alias),
+            sql!("{} AS {}", self.unchanged(table)?, alias),
             Relation { name, ..relation },
         ))
     }
 
     /// Analyzes the query of a view, which sees nothing of the statement.
     fn apart(&mut self, source: &str, expansion: Option<Expansion>) -> Result<Rows> {
-        // The aliases must differ from those of the queries around it all the same.
-        let blank = self.scopes.iter().map(|_| Scope::default()).collect();
-        let outer = (
-            std::mem::replace(&mut self.scopes, blank),
-            std::mem::take(&mut self.shared),
-        );
-        let outer_expansion = std::mem::replace(&mut self.expansion, expansion);
-        let dialect = std::mem::replace(&mut self.dialect, &crate::Postgres);
-        let rows = reader::read(source, |reader| self.query(&*reader.query()?));
-        ((self.scopes, self.shared), self.expansion, self.dialect) = (outer, outer_expansion, dialect);
-        rows
+        let schema = self.schema;
+        self.isolated(|this| {
+            // The catalog shows names as the client's search path needs them.
+            if expansion.is_some() {
+                (this.expansion, this.schema) = (expansion, schema);
+            }
+            reader::read(source, |reader| this.query(&*reader.query()?))
+        })
     }
 
     fn catalog_relation(&mut self, entry: catalog::Entry) -> Result<super::query::Shared> {
@@ -483,6 +524,36 @@ impl Analyzer<'_> {
         ));
         Ok(shared)
     }
+}
+
+/// Names the rows of a function.
+fn named_rows(
+    name: &str,
+    sql: Sql,
+    mut columns: Vec<Field>,
+    alias: &str,
+    is_numbered: bool,
+    given: &Option<TableAlias>,
+) -> Source {
+    let label = given
+        .as_ref()
+        .filter(|_| columns.len() == 1)
+        .map_or(name.to_owned(), |alias| name_of(&alias.name));
+    columns
+        .iter_mut()
+        .filter(|column| column.name.is_empty())
+        .for_each(|column| column.name.clone_from(&label));
+    columns.extend(is_numbered.then(|| {
+        Field::new(
+            "ordinality",
+            Typed::new(sql!("({}.key + 1)", alias), Base::Int8.ty()),
+        )
+    }));
+    let relation = Relation {
+        is_value: columns.len() == 1,
+        ..relation(name, columns)
+    };
+    (sql!("{} AS {}", sql, alias), relation)
 }
 
 /// The columns of a table or a view. A view in SQLite's dialect is typed as if it were in PostgreSQL's, where

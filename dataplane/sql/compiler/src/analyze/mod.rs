@@ -11,15 +11,18 @@ pub(crate) mod aggregate;
 pub(crate) mod compare;
 pub(crate) mod expr;
 mod from;
+pub(crate) mod kept;
 pub(crate) mod overload;
 pub(crate) mod query;
 pub(crate) mod scope;
 pub(crate) mod select;
+mod sources;
 mod subquery;
 pub(crate) mod write;
 
 pub(crate) use compare::key;
 pub(crate) use from::table_columns;
+pub(crate) use sources::qualified;
 
 #[cfg(test)]
 pub(crate) use overload::signatures;
@@ -27,6 +30,7 @@ pub(crate) use query::Rows;
 pub(crate) use scope::Field;
 
 use crate::mysql::Modes;
+use crate::routine::Environment;
 use crate::schema::Schema;
 use crate::sql::literal;
 use crate::tree::{Node, Volatility};
@@ -35,6 +39,7 @@ use crate::{Argument, Dialect, Effect, Plan, reader};
 use orion_sql_types::cast::Context;
 use orion_sql_types::{Base, Error, Result, Type, Value, Zone, cast, raw};
 use scope::Scope;
+use std::cell::Cell;
 
 /// LIMIT: the depth of an expression, as in SQLite.
 const DEPTH_MAX: usize = 1000;
@@ -67,6 +72,8 @@ pub(crate) enum Origin {
     Constant(Value),
     /// The index of a parameter that has no type yet.
     Parameter(usize),
+    /// The oid of a table, and the position of its column.
+    Column(u32, usize),
 }
 
 impl Typed {
@@ -181,6 +188,18 @@ pub(crate) struct Analyzer<'a> {
     pub expansion: Option<crate::postgres::call::Expansion>,
     names: usize,
     pub depth: usize,
+    /// What the statement sees if it belongs to a routine.
+    pub environment: Option<&'a Environment>,
+    /// The first steps, whose rows later ones read.
+    pub kept: Vec<String>,
+    /// The tables that those change, each with the rows that were inserted if nothing else has changed.
+    changed: Vec<(String, Option<Sql>)>,
+    /// What VALUE means in the check of a domain.
+    pub domain_value: Option<Typed>,
+    /// Set when a definition needs format level 7.
+    pub is_recent: Option<&'a Cell<bool>>,
+    /// The places in the text that name an object without its schema, with that object's name in SQLite.
+    named: Vec<sources::Named>,
 }
 
 impl<'a> Analyzer<'a> {
@@ -207,6 +226,12 @@ impl<'a> Analyzer<'a> {
             expansion: None,
             names: 0,
             depth: 0,
+            environment: None,
+            kept: Vec::new(),
+            changed: Vec::new(),
+            domain_value: None,
+            is_recent: None,
+            named: Vec::new(),
         }
     }
 
@@ -271,6 +296,10 @@ impl<'a> Analyzer<'a> {
 
     pub fn as_boolean(&mut self, value: Typed, construct: &str) -> Result<Typed> {
         self.dialect.truth(self, value, construct)
+    }
+
+    pub fn note_recent(&self) {
+        self.is_recent.inspect(|flag| flag.set(true));
     }
 
     pub fn note_effect(&mut self, effect: Effect) {

@@ -1,5 +1,6 @@
 //! A query: its common table expressions, set operations, VALUES and limits.
 
+use super::Origin;
 use crate::tree::{Part, Sql, sql};
 
 use super::compare::{check_ordered, sort_term};
@@ -82,6 +83,11 @@ pub(crate) fn columns_of(fields: &[Field], alias: &str, depth: usize) -> Vec<Fie
     rebuild(fields, &mut 0, &mut |number, value| Typed {
         is_never_null: value.is_never_null,
         members: value.members.clone(),
+        origin: if matches!(value.origin, Origin::Column(..)) {
+            value.origin.clone()
+        } else {
+            Origin::Computed
+        },
         ..Typed::new(Sql::column(format!("{alias}.c{number}"), depth), value.ty)
     })
 }
@@ -234,7 +240,7 @@ impl Analyzer<'_> {
                 ))
             }
             SetExpr::Table(_) => Err(Error::unsupported("TABLE as a query")),
-            _ => Err(Error::unsupported("a write within WITH or a subquery")),
+            _ => Err(Error::unsupported("a write within a subquery or an inner WITH")),
         }
     }
 
@@ -276,7 +282,7 @@ impl Analyzer<'_> {
         let mut columns = left.items.clone();
         columns
             .iter_mut()
-            .for_each(|column| (column.value.is_never_null, column.value.members) = (false, None));
+            .for_each(|column| column.value = Typed::new(column.value.sql.clone(), column.value.ty));
         Ok((sql!("{} {} {}", left.to_sql(), keyword, right.to_sql()), columns))
     }
 
@@ -304,6 +310,17 @@ impl Analyzer<'_> {
     fn values<'e>(&mut self, rows: impl Iterator<Item = &'e [Expr]>) -> Result<Rows> {
         let (mut columns, mut count) = (Vec::<Vec<Typed>>::new(), 0);
         for row in rows {
+            let mut values = Vec::new();
+            for expr in row {
+                let value = self.scoped(|this| this.expr(expr))?;
+                match expr {
+                    Expr::QualifiedWildcard(..) => {
+                        values.extend(value.fields.into_iter().map(|field| field.value))
+                    }
+                    _ => values.push(value),
+                }
+            }
+            let row = &values;
             columns.resize(if count == 0 { row.len() } else { columns.len() }, Vec::new());
             if row.len() != columns.len() || row.is_empty() {
                 return Err(Error::new(
@@ -311,7 +328,7 @@ impl Analyzer<'_> {
                     "VALUES lists must all be the same length",
                 ));
             }
-            let values = self.scoped(|this| this.exprs(row))?;
+
             columns
                 .iter_mut()
                 .zip(values)
@@ -441,7 +458,7 @@ impl Analyzer<'_> {
         }
     }
 
-    fn share(&mut self, cte: &Cte, is_recursive: bool) -> Result<Sql> {
+    pub(crate) fn share(&mut self, cte: &Cte, is_recursive: bool) -> Result<Sql> {
         let query = &*cte.query;
         let is_bare = query.with.is_none()
             && query.order_by.is_none()
@@ -508,8 +525,15 @@ impl Analyzer<'_> {
 
     /// Makes `items` the result of the statement.
     pub(crate) fn output(&mut self, items: &mut [Field]) -> Result<()> {
-        for item in items {
-            item.value = self.convert_output(item.value.clone())?;
+        for (index, item) in items.iter_mut().enumerate() {
+            item.value = match self.environment.map(|environment| environment.results.get(index)) {
+                None => self.convert_output(item.value.clone())?,
+                Some(_) if item.value.ty.is(Base::Record) => {
+                    return Err(Error::unsupported("a record as a value in a routine"));
+                }
+                Some(Some(ty)) => self.dialect.for_variable(self, item.value.clone(), *ty)?,
+                Some(None) => self.settled(item.value.clone())?,
+            };
             self.plan.columns.push(Column {
                 name: item.name.clone(),
                 ty: item.value.ty,
@@ -522,6 +546,12 @@ impl Analyzer<'_> {
 
     /// Returns the SQL of a query whose rows go to the client.
     pub(crate) fn result(&mut self, mut rows: Rows) -> Result<String> {
+        // A routine takes the members of a record as columns.
+        if let (Some(_), [only]) = (self.environment, &mut rows.items[..])
+            && only.value.ty.is(Base::Record)
+        {
+            rows.items = std::mem::take(&mut only.value.fields);
+        }
         let hidden = self.plan.hidden_columns.min(rows.items.len());
         if rows.items.len() == hidden {
             return Err(Error::unsupported("a result without columns"));

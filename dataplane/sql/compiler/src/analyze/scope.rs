@@ -1,9 +1,12 @@
 //! The names that a query can see.
 
+use super::Origin;
 use super::{Analyzer, Typed};
+use crate::routine::Conflict;
 use crate::schema::{Column, Table};
 use crate::sql::quoted;
-use crate::tree::{Part, Sql};
+use crate::tree::Sql;
+use orion_sql_types::Value;
 use orion_sql_types::{Base, Error, Result, state};
 use sqlparser::ast::WindowSpec;
 
@@ -46,6 +49,28 @@ pub(crate) struct Relation {
     pub witness: Option<Option<Sql>>,
     /// It is a function with one column, so its name stands for that value and not for a record.
     pub is_value: bool,
+    pub oid: Option<u32>,
+}
+
+impl Relation {
+    /// A column that `*` leaves out.
+    fn system_column(&self, name: &str, depth: usize, is_qualified: bool) -> Option<Field> {
+        let rowid = |base: Base| {
+            Some(Typed::new(
+                Sql::column(format!("{}rowid", self.prefix.as_ref()?), depth),
+                base.ty(),
+            ))
+        };
+        let value = match name {
+            "rowid" if is_qualified => rowid(Base::Int8),
+            "ctid" => rowid(Base::Tid),
+            "tableoid" => self
+                .oid
+                .map(|oid| Typed::constant(Value::Integer(oid.into()), Base::Oid.ty())),
+            _ => None,
+        };
+        value.map(|value| Field::new(name, value))
+    }
 }
 
 /// A use of a column outside of an aggregate and of a grouped expression.
@@ -102,6 +127,9 @@ impl Scope {
 
     /// Records a use of a column, and returns its value.
     pub fn note_use(&mut self, field: Field) -> Typed {
+        if field.value.value().is_some() {
+            return field.value;
+        }
         if self.allows_aggregates || self.allows_windows || self.aggregates > 0 || !self.groups.is_empty() {
             let (name, sql) = (field.name, field.value.sql.clone());
             self.uses.push(Use { name, sql });
@@ -157,25 +185,54 @@ impl Analyzer<'_> {
 
     /// Resolves `column`, `table.column` or `schema.table.column`, or a table's name as its whole row.
     pub(crate) fn column(&mut self, path: &[String]) -> Result<Typed> {
+        if let Some(value) = self.domain_value.as_ref().filter(|_| path == ["value"]) {
+            return Ok(value.clone());
+        }
+        let Some(environment) = self.environment else {
+            return self.table_column(path);
+        };
+        let (uses, variable) = (self.scope().uses.len(), self.named_variable(path));
+        match (variable, self.table_column(path), environment.conflict) {
+            (Ok(Some(_)), Ok(_), Conflict::Error) => {
+                let message = format_args!(
+                    "column reference \"{}\" is ambiguous: it is a variable too",
+                    path.join(".")
+                );
+                Err(Error::new(state::AMBIGUOUS_COLUMN, message))
+            }
+            (Ok(None), column, _)
+            | (_, column @ Ok(_), Conflict::UseColumn)
+            | (Err(_), column @ Ok(_), _) => column,
+            (Ok(Some(variable)), ..) => {
+                self.scope().uses.truncate(uses);
+                Ok(variable)
+            }
+            (Err(error), ..) => Err(error),
+        }
+    }
+
+    fn table_column(&mut self, path: &[String]) -> Result<Typed> {
         let missing = || no_column(path);
         let Some((name, qualifier)) = path.split_last() else {
             return Err(missing());
         };
         for (index, scope) in self.scopes.iter_mut().enumerate().rev() {
-            let rowid;
-            let found = match qualifier.last().map(|table| scope.relation(table)) {
-                None => only(&scope.columns[scope.hidden.1..], name)?,
-                Some(Some(relation)) => {
-                    let prefix = relation.prefix.as_ref().filter(|_| name == "rowid");
-                    let sql = prefix.map(|prefix| Sql::column(format!("{prefix}rowid"), index + 1));
-                    rowid = sql.map(|sql| Field::new("rowid", Typed::new(sql, Base::Int8.ty())));
-                    Some(
-                        only(&relation.columns, name)?
-                            .or(rowid.as_ref())
-                            .ok_or_else(missing)?,
-                    )
-                }
-                Some(None) => None,
+            let relations = match qualifier.last() {
+                None => &scope.relations[scope.hidden.0..],
+                Some(table) => scope.relation(table).map_or(&[][..], std::slice::from_ref),
+            };
+            let system = match relations {
+                [relation] => relation.system_column(name, index + 1, !qualifier.is_empty()),
+                _ => None,
+            };
+            let found = match (qualifier, relations) {
+                ([], _) => only(&scope.columns[scope.hidden.1..], name)?.or(system.as_ref()),
+                (_, [relation]) => Some(
+                    only(&relation.columns, name)?
+                        .or(system.as_ref())
+                        .ok_or_else(missing)?,
+                ),
+                _ => None,
             };
             if let Some(field) = found.cloned() {
                 return Ok(scope.note_use(field));
@@ -187,7 +244,8 @@ impl Analyzer<'_> {
             None => {
                 let relation = self.scopes.iter().rev().find_map(|scope| scope.relation(name));
                 let is_value = relation.is_some_and(|it| it.is_value);
-                let mut row = self.whole_row(name).map_err(|_| missing())?;
+                relation.ok_or_else(missing)?;
+                let mut row = self.whole_row(name)?;
                 Ok(if is_value { row.fields.remove(0).value } else { row })
             }
         }
@@ -200,7 +258,12 @@ impl Analyzer<'_> {
             .iter_mut()
             .rev()
             .find_map(|scope| Some((scope.relation(name)?.clone(), scope)));
-        let (relation, scope) = found.ok_or_else(|| no_relation(name))?;
+        let Some((relation, scope)) = found else {
+            let record = self
+                .named_variable(&[name.to_owned()])?
+                .filter(|value| value.ty.is(Base::Record));
+            return record.ok_or_else(|| no_relation(name));
+        };
         relation
             .columns
             .iter()
@@ -220,23 +283,27 @@ impl Analyzer<'_> {
 
     /// `prefix` is the qualifier of the columns in SQL, with its dot.
     pub(crate) fn relation_of(&self, table: &Table, columns: &[Column], prefix: &str) -> Relation {
-        let field = |column: &Column| Field {
+        let field = |(position, column): (usize, &Column)| Field {
             name: column.name.clone(),
-            value: read_column(
-                column,
-                table.view.is_some(),
-                Sql::column(format!("{prefix}{}", quoted(&column.name)), self.scopes.len()),
-            ),
+            value: Typed {
+                origin: Origin::Column(table.oid, position),
+                ..read_column(
+                    column,
+                    table.view.is_some(),
+                    Sql::column(format!("{prefix}{}", quoted(&column.name)), self.scopes.len()),
+                )
+            },
             ignores_case: !column.heeds_case,
             table: String::new(),
         };
         Relation {
             name: self.schema.split(&table.name).1.to_owned(),
-            columns: columns.iter().map(field).collect(),
+            columns: columns.iter().enumerate().map(field).collect(),
             table: Some(table.name.clone()),
             prefix: table.view.is_none().then(|| prefix.to_owned()),
             witness: None,
             is_value: false,
+            oid: Some(table.oid),
         }
     }
 }

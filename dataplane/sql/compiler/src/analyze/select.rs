@@ -3,7 +3,7 @@
 use super::compare::{check_ordered, key, sort_term};
 use crate::dialect::Item;
 use crate::postgres::call::zipped;
-use crate::tree::{Part, Sql, sql};
+use crate::tree::{Sql, sql};
 
 use super::query::leaves;
 use super::{Analyzer, Field, Rows, Typed, scope};
@@ -318,9 +318,10 @@ impl Analyzer<'_> {
         rows.items
             .iter()
             .try_for_each(|item| check_ordered(item.value.ty))?;
-        if !sorts
-            .iter()
-            .all(|sort| rows.items.iter().any(|item| item.value.sql == sort.sql))
+        if !self.modes.allows_ungrouped
+            && !sorts
+                .iter()
+                .all(|sort| rows.items.iter().any(|item| item.value.sql == sort.sql))
         {
             let message = "for SELECT DISTINCT, ORDER BY expressions must appear in select list";
             return Err(Error::new(state::INVALID_COLUMN_REFERENCE, message));

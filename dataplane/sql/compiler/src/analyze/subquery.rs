@@ -1,11 +1,13 @@
 //! Subqueries in expressions, and the comparisons with ANY and ALL.
 
+use super::Destination;
 use super::compare::{comparison_type, pairs};
 use super::expr::{array_of, not};
 use super::{Analyzer, Field, Rows, Typed};
 use crate::postgres::coerce::nearest;
-use crate::tree::{Part, sql};
+use crate::tree::sql;
 use crate::tree::{list, unless};
+use orion_sql_types::Value;
 use orion_sql_types::cast::Context;
 use orion_sql_types::{Base, Error, Result, state};
 use sqlparser::ast::{Expr, Query};
@@ -93,7 +95,11 @@ impl Analyzer<'_> {
                 if counts(self) > before {
                     return Err(Error::unsupported("an aggregate as the array of ANY or ALL"));
                 }
-                self.elements(&left, operator, array)?
+                let array = self.typed_array(&left, operator, array)?;
+                if let Some(test) = self.without_query(&left, operator, &array, is_all)? {
+                    return Ok(test);
+                }
+                self.elements(array)
             }
         };
         if operator == if is_all { "<>" } else { "=" } {
@@ -117,8 +123,48 @@ impl Analyzer<'_> {
         Ok(not(Typed::boolean(any), is_all))
     }
 
-    /// The rows of an array that is compared with `left`. NULL counts as one NULL element.
-    fn elements(&mut self, left: &Typed, operator: &str, array: Typed) -> Result<Rows> {
+    /// The test of a constant array, or one in a check or an index, which cannot have a subquery.
+    fn without_query(
+        &mut self,
+        left: &Typed,
+        operator: &str,
+        array: &Typed,
+        is_all: bool,
+    ) -> Result<Option<Typed>> {
+        let is_membership = operator == if is_all { "<>" } else { "=" };
+        let (is_stored, element) = (self.destination == Destination::Schema, array.ty.element());
+        let Some(constant @ Value::Text(text)) = array.value().filter(|_| !left.sql.is_volatile()) else {
+            let is_simple =
+                is_stored && is_membership && !left.sql.is_volatile() && left.ty.plain() == element.plain();
+            return is_simple
+                .then(|| {
+                    Ok(not(
+                        self.call("_is_member", vec![left.clone(), array.clone()])?,
+                        is_all,
+                    ))
+                })
+                .transpose();
+        };
+        if text == "[]" || (text.len() > 1000 && !is_stored) {
+            return Ok(
+                (text == "[]").then(|| Typed::constant(Value::Integer(is_all.into()), Base::Bool.ty()))
+            );
+        }
+        let items = orion_sql_types::array::read(orion_sql_types::raw(constant), array.ty)?
+            .map(|item| Ok(Typed::constant(item?, element)));
+        let items = items.collect::<Result<Vec<_>>>()?;
+        if is_membership {
+            return Ok(Some(not(self.in_list(left.clone(), items)?, is_all)));
+        }
+        let mut tests = Vec::new();
+        for item in items {
+            let test = self.binary(operator, left.clone(), item)?;
+            tests.push(not(self.as_boolean(test, "ANY")?, is_all).sql);
+        }
+        Ok(Some(not(Typed::boolean(super::compare::any_of(&tests)), is_all)))
+    }
+
+    fn typed_array(&mut self, left: &Typed, operator: &str, array: Typed) -> Result<Typed> {
         let array = match array.ty {
             ty if ty.is_array() => array,
             ty if ty.is(Base::Unknown) => {
@@ -132,10 +178,15 @@ impl Analyzer<'_> {
                 ));
             }
         };
+        Ok(array)
+    }
+
+    /// The rows of an array. NULL counts as one NULL element.
+    fn elements(&mut self, array: Typed) -> Rows {
         let mut element = self.of_element(sql!("_each.value"), array.ty.element());
         element.stored =
             (element.ty.is(Base::Numeric) && array.sql.parameter().is_some()).then(|| nearest(&element.sql));
         let rest = sql!(" FROM json_each(coalesce({}, '[null]')) AS _each", array.sql);
-        Ok(Rows::new(vec![Field::new("", element)], rest))
+        Rows::new(vec![Field::new("", element)], rest)
     }
 }

@@ -10,6 +10,7 @@ use crate::postgres::coerce::nearest;
 use crate::reader::{self, Reader, name_of, parts_of, unsupported};
 use crate::schema::{Column, Numbering, Rule, Table, no_column};
 use crate::sql::{names, quoted};
+use crate::tree::Volatility;
 use crate::tree::{Part, Sql, sql};
 use crate::tree::{list, required};
 use orion_sql_types::{Base, Error, Result, Value, state};
@@ -45,7 +46,8 @@ pub(crate) fn check_once(table: &Table, positions: &[usize]) -> Result<()> {
 
 pub(crate) fn check_settable(column: &Column, overrides: bool) -> Result<()> {
     match column.clause(&Rule::Generated).is_some()
-        || (column.numbering == Some(Numbering::Always) && !overrides)
+        || ((column.numbering == Some(Numbering::Always) || column.extras.identity == Some('a'))
+            && !overrides)
     {
         true => Err(Error::new(
             state::GENERATED_ALWAYS,
@@ -55,19 +57,48 @@ pub(crate) fn check_settable(column: &Column, overrides: bool) -> Result<()> {
     }
 }
 
+/// A write of rows.
+pub(crate) struct Write<'a> {
+    pub table: &'a Table,
+    /// What it may do to a row, with its own kind first.
+    pub events: &'static [&'static str],
+    /// Its SQL without WITH and RETURNING.
+    pub sql: Sql,
+    pub returned: Vec<Field>,
+}
+
 impl<'a> Analyzer<'a> {
-    /// Returns the SQL of a write of rows.
-    pub(crate) fn write(&mut self, statement: &Statement, with: Option<&With>) -> Result<String> {
+    /// Returns the steps of a write of rows.
+    pub(crate) fn write(&mut self, statement: &Statement, with: Option<&With>) -> Result<Vec<String>> {
         self.note_effect(Effect::Writes);
-        let with = self.with(with)?;
-        let (tag, sql) = match statement {
-            Statement::Insert(insert) => ("INSERT", self.insert(insert)?),
-            Statement::Update(update) => ("UPDATE", self.update(update)?),
-            Statement::Delete(delete) => ("DELETE", self.delete(delete)?),
-            other => return Err(unsupported("the statement", other)),
-        };
-        self.plan.tag = tag;
-        Ok(format!("{}{sql}", with_clause(&self.all_shared(with))))
+        self.keep_writes(with.filter(|with| super::kept::has_write(with)))?;
+        let with = self.with(with.filter(|with| !super::kept::has_write(with)))?;
+        let Write {
+            table,
+            events,
+            sql,
+            mut returned,
+        } = self.written(statement)?;
+        self.output(&mut returned)?;
+        let returning = (!returned.is_empty())
+            .then(|| sql!(" RETURNING {}", list(returned.iter().map(|item| &item.value))));
+        let sql = sql!("{}{}{}", with_clause(&self.all_shared(with)), sql, returning).to_string();
+        let reversed = Vec::from_iter(events.iter().rev().copied());
+        let (before, after) = (
+            self.statement_triggers(table, events, true),
+            self.statement_triggers(table, &reversed, false),
+        );
+        (self.plan.tag, self.plan.trailing_steps) = (events[0], after.len());
+        Ok([before, vec![sql], after].concat())
+    }
+
+    pub(crate) fn written(&mut self, statement: &Statement) -> Result<Write<'a>> {
+        match statement {
+            Statement::Insert(insert) => self.insert(insert),
+            Statement::Update(update) => self.update(update),
+            Statement::Delete(delete) => self.delete(delete),
+            other => Err(unsupported("the statement", other)),
+        }
     }
 
     pub(crate) fn target(&self, name: &ObjectName) -> Result<&'a Table> {
@@ -76,6 +107,10 @@ impl<'a> Analyzer<'a> {
                 "a write to the view \"{}\"",
                 table.name
             ))),
+            table if table.extras.sequence.is_some() => Err(Error::new(
+                state::WRONG_OBJECT_TYPE,
+                format_args!("cannot change sequence \"{}\"", table.name),
+            )),
             table => Ok(table),
         }
     }
@@ -130,11 +165,16 @@ impl<'a> Analyzer<'a> {
             return self.dialect.number(self, Some(value), table, column);
         }
         let sql = self.assign(value, column)?;
-        Ok(if is_never_null || table.rowid() != Some(position) {
-            sql
-        } else {
-            required(&table.name, &column.name, &sql)
-        })
+        Ok(
+            if is_never_null
+                || table.rowid() != Some(position)
+                || self.schema.has_row_trigger(table, "INSERT")
+            {
+                sql
+            } else {
+                required(&table.name, &column.name, &sql)
+            },
+        )
     }
 
     /// The SQL for DEFAULT. A default is translated anew, so that `now()` is the time of the transaction.
@@ -152,15 +192,26 @@ impl<'a> Analyzer<'a> {
                 .as_ref()
                 .filter(|_| clause.uses_clock() && self.dialect.has_defined(column))
             {
+                Some(source) if !column.is_mysql() => self.apart_expr(source, None)?,
                 Some(source) => reader::read_in(self.dialect, source, |reader| self.expr(&reader.expr()?))?,
+                None if clause.is_volatile() => {
+                    return Ok(sql!("({})", clause.expression).at_least(Volatility::Volatile));
+                }
                 None => return Ok(sql!("({})", clause.expression)),
             },
+            None if let Some(source) = self
+                .schema
+                .domain(column.extras.domain)
+                .and_then(|domain| domain.default.as_ref()) =>
+            {
+                self.apart_expr(source, None)?
+            }
             None => Typed::constant(Value::Null, Base::Unknown.ty()),
         };
         self.assign_at(value, table, position)
     }
 
-    fn insert(&mut self, insert: &Insert) -> Result<Sql> {
+    fn insert(&mut self, insert: &Insert) -> Result<Write<'a>> {
         let has_others = insert.or.is_some()
             || insert.ignore
             || insert.overwrite
@@ -192,7 +243,13 @@ impl<'a> Analyzer<'a> {
                 limit_clause: None,
                 fetch: None,
                 ..
-            }) if let SetExpr::Values(values) = &**body => {
+            }) if let SetExpr::Values(values) = &**body
+                && !values
+                    .rows
+                    .iter()
+                    .flat_map(|row| &row.content)
+                    .any(|value| matches!(value, Expr::QualifiedWildcard(..))) =>
+            {
                 let rows: Vec<&[Expr]> = values.rows.iter().map(|row| &row.content[..]).collect();
                 self.inserted_values(table, &mut positions, &rows, overrides)?
             }
@@ -212,20 +269,30 @@ impl<'a> Analyzer<'a> {
             .as_ref()
             .map(|on| self.on_conflict(table, &visible, on))
             .transpose()?;
-        let returning = self.returning(table, &visible, insert.returning.as_deref())?;
+        let returned = self.returning(table, &visible, insert.returning.as_deref())?;
         let columns = list(
             positions
                 .iter()
                 .map(|position| quoted(&table.columns[*position].name)),
         );
-        Ok(sql!(
-            "INSERT INTO {} ({}) {}{}{}",
+        let updates = matches!(&insert.on, Some(OnInsert::OnConflict(conflict)) if conflict.action != OnConflictAction::DoNothing);
+        let sql = sql!(
+            "INSERT INTO {} ({}) {}{}",
             quoted(&table.name),
             columns,
             source,
-            conflict.unwrap_or_default(),
-            returning
-        ))
+            conflict
+        );
+        Ok(Write {
+            table,
+            events: if updates {
+                &["INSERT", "UPDATE"]
+            } else {
+                &["INSERT"]
+            },
+            sql,
+            returned,
+        })
     }
 
     /// Fills in the columns for `count` values, and adds those whose default SQLite cannot be left to.
@@ -254,7 +321,8 @@ impl<'a> Analyzer<'a> {
                 .is_none();
             let is_needed = uses_clock
                 || count == 0
-                || (table.rowid() == Some(position) && column.numbering.is_none())
+                || (table.rowid() == Some(position) && (column.numbering.is_none() || !column.is_mysql()))
+                || (column.extras.domain.is_some() && lacks_default)
                 || (column.is_required()
                     && lacks_default
                     && self.dialect.implicit_default(self, column).is_some());
@@ -394,6 +462,12 @@ impl<'a> Analyzer<'a> {
         let OnConflictAction::DoUpdate(update) = &conflict.action else {
             return Ok(sql!(" ON CONFLICT{} DO NOTHING", target));
         };
+        if table.name.eq_ignore_ascii_case("excluded") {
+            return Err(Error::unsupported(
+                "ON CONFLICT DO UPDATE of a table that is named excluded",
+            ));
+        }
+        self.check_unchanged(table)?;
         self.enter_target(table, name)?;
         let excluded = self.relation_of(table, &table.columns, "excluded.");
         self.scope().add(Relation {
@@ -454,9 +528,9 @@ impl<'a> Analyzer<'a> {
         })
     }
 
-    fn returning(&mut self, table: &Table, name: &str, items: Option<&[SelectItem]>) -> Result<Sql> {
+    fn returning(&mut self, table: &Table, name: &str, items: Option<&[SelectItem]>) -> Result<Vec<Field>> {
         let Some(items) = items else {
-            return Ok(Sql::default());
+            return Ok(Vec::new());
         };
         let others = self
             .scope()
@@ -465,7 +539,7 @@ impl<'a> Analyzer<'a> {
             .any(|relation| relation.name != name && relation.name != "excluded");
         self.enter_target(table, name)?;
         let has_star = items.iter().any(|item| matches!(item, SelectItem::Wildcard(_)));
-        let mut items = match self.items(items, false) {
+        let items = match self.items(items, false) {
             Ok(items) if !(others && has_star) => items,
             Err(error) if !others => return Err(error),
             _ => return Err(Error::unsupported("RETURNING with the columns of another table")),
@@ -474,14 +548,18 @@ impl<'a> Analyzer<'a> {
         if items.iter().any(|item| item.value.sql.reads(&table.name)) {
             return Err(Error::unsupported("a subquery of the changed table in RETURNING"));
         }
-        self.output(&mut items)?;
-        Ok(sql!(
-            " RETURNING {}",
-            list(items.iter().map(|item| &item.value.sql))
-        ))
+        items
+            .into_iter()
+            .map(|item| {
+                Ok(Field {
+                    value: self.settled(item.value.clone())?,
+                    ..item
+                })
+            })
+            .collect()
     }
 
-    fn update(&mut self, update: &Update) -> Result<Sql> {
+    fn update(&mut self, update: &Update) -> Result<Write<'a>> {
         if update.or.is_some()
             || update.limit.is_some()
             || update.output.is_some()
@@ -490,6 +568,7 @@ impl<'a> Analyzer<'a> {
             return Err(unsupported("the statement", update));
         }
         let (table, name) = self.named_target(&update.table)?;
+        self.check_unchanged(table)?;
         self.enter_target(table, &name)?;
         let mut from = match &update.from {
             Some(UpdateTableFromKind::AfterSet(items)) => self.from(items)?,
@@ -502,7 +581,12 @@ impl<'a> Analyzer<'a> {
         );
         // Only with FROM does SQLite compute all new values first. A subquery would otherwise see some of
         // them.
-        if from.is_empty() && assignments.facts().has_query {
+        if from.is_empty()
+            && (assignments.facts().has_query
+                || [&assignments, &filter]
+                    .iter()
+                    .any(|sql| sql.facts().volatility == Volatility::Writing))
+        {
             from = sql!("(SELECT 1)");
         }
         let from = if from.is_empty() {
@@ -510,18 +594,22 @@ impl<'a> Analyzer<'a> {
         } else {
             sql!(" FROM {}", from)
         };
-        let returning = self.returning(table, &name, update.returning.as_deref())?;
-        Ok(sql!(
-            "UPDATE {} SET {}{}{}{}",
-            quoted(&table.name),
-            assignments,
-            from,
-            filter,
-            returning
-        ))
+        let returned = self.returning(table, &name, update.returning.as_deref())?;
+        Ok(Write {
+            table,
+            events: &["UPDATE"],
+            sql: sql!(
+                "UPDATE {} SET {}{}{}",
+                quoted(&table.name),
+                assignments,
+                from,
+                filter
+            ),
+            returned,
+        })
     }
 
-    fn delete(&mut self, delete: &Delete) -> Result<Sql> {
+    fn delete(&mut self, delete: &Delete) -> Result<Write<'a>> {
         let has_others = !delete.tables.is_empty()
             || delete.limit.is_some()
             || delete.output.is_some()
@@ -533,12 +621,26 @@ impl<'a> Analyzer<'a> {
             _ => return Err(unsupported("the statement", delete)),
         };
         self.enter_target(table, &name)?;
+        self.check_unchanged(table)?;
         let using = self.from(delete.using.as_deref().unwrap_or_default())?;
         let mut filter = self.filter(delete.selection.as_ref())?;
         if !using.is_empty() {
             filter = sql!(" WHERE EXISTS (SELECT 1 FROM {}{})", using, filter);
         }
-        let returning = self.returning(table, &name, delete.returning.as_deref())?;
-        Ok(sql!("DELETE FROM {}{}{}", quoted(&table.name), filter, returning))
+        // SQLite would delete rows while a routine changes them.
+        if filter.facts().volatility == Volatility::Writing {
+            filter = sql!(
+                " WHERE _rowid_ IN (SELECT _rowid_ FROM {}{})",
+                quoted(&table.name),
+                filter
+            );
+        }
+        let returned = self.returning(table, &name, delete.returning.as_deref())?;
+        Ok(Write {
+            table,
+            events: &["DELETE"],
+            sql: sql!("DELETE FROM {}{}", quoted(&table.name), filter),
+            returned,
+        })
     }
 }

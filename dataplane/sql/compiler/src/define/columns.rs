@@ -2,6 +2,7 @@
 
 use super::constraints::Constraint;
 use super::{Change, Draft};
+use crate::postgres::define::sequences::Options;
 use crate::reader::{Reader, syntax};
 use crate::schema::tokens::note;
 use crate::schema::{Clause, Column, Numbering, PRIVATE, Rule, is_storable};
@@ -19,13 +20,14 @@ const SERIALS: [(&str, Base); 6] = [
 ];
 
 /// PostgreSQL's parser stops at an operator of this precedence in a default, such as NOT or IS.
-const DEFAULT_PRECEDENCE: u8 = 65;
+pub(crate) const DEFAULT_PRECEDENCE: u8 = 65;
 
 /// What a column's definition has beyond the [`Column`]. It may use the other columns of the table.
 #[derive(Default)]
 pub(crate) struct Rest {
     pub constraints: Vec<Constraint>,
     pub generated: Option<Expr>,
+    pub numbering: Option<(Numbering, Options)>,
 }
 
 /// A column with the clauses that its type needs.
@@ -54,10 +56,9 @@ pub(crate) fn new_column(name: &str, ty: Type) -> Result<Column> {
             "2024-03-01 10:00:00 or 2024-03-01 10:00:00.500",
             clock("????-??-?? ", 19),
         ),
-        Some(Base::Bpchar) => {
-            column
-                .clauses
-                .push(Clause::parse(None, "COLLATE RTRIM", Some(name)));
+        Some(Base::Bpchar | Base::Citext) => {
+            let clause = format!("COLLATE {}", ty.collation().unwrap_or_default());
+            column.clauses.push(Clause::parse(None, &clause, Some(name)));
             return Ok(column);
         }
         _ => return Ok(column),
@@ -69,6 +70,21 @@ pub(crate) fn new_column(name: &str, ty: Type) -> Result<Column> {
         Some(name),
     ));
     Ok(column)
+}
+
+/// Writes `nextval('s')` as PostgreSQL shows it, because tools look for that.
+fn with_regclass(text: &str) -> String {
+    let literal = text
+        .split_once('(')
+        .filter(|(name, _)| name.eq_ignore_ascii_case("nextval"))
+        .and_then(|(_, rest)| rest.strip_suffix(')'));
+    match literal
+        .map(|literal| literal.trim_end_matches("::REGCLASS"))
+        .filter(|literal| literal.starts_with('\'') && literal.ends_with('\''))
+    {
+        Some(literal) => format!("nextval({}::regclass)", literal.replacen("'public.", "'", 1)),
+        None => text.to_owned(),
+    }
 }
 
 pub(crate) fn require(column: &mut Column) {
@@ -93,59 +109,32 @@ pub(crate) fn collation(reader: &mut Reader) -> Result<()> {
     }
 }
 
-/// Reads `[ALWAYS | BY DEFAULT] AS IDENTITY [(options)]`, and returns the first number too.
-pub(crate) fn identity(reader: &mut Reader) -> Result<Option<(Numbering, i64)>> {
+/// Reads `[ALWAYS | BY DEFAULT] AS IDENTITY [(options)]`.
+pub(crate) fn identity(reader: &mut Reader) -> Result<Option<(Numbering, Options)>> {
     let numbering = match reader.take_any(&["ALWAYS AS IDENTITY", "BY DEFAULT AS IDENTITY"]) {
         Some(words) if words.starts_with("ALWAYS") => Numbering::Always,
         Some(_) => Numbering::ByDefault,
         None => return Ok(None),
     };
-    let mut start = 1;
-    if reader.take("(") {
-        while !reader.take(")") {
-            let options = [
-                "START WITH",
-                "START",
-                "INCREMENT BY",
-                "INCREMENT",
-                "MINVALUE",
-                "MAXVALUE",
-                "CACHE",
-            ];
-            if reader.take("SEQUENCE NAME") {
-                reader.path()?;
-            } else if reader
-                .take_any(&["NO MINVALUE", "NO MAXVALUE", "NO CYCLE"])
-                .is_none()
-            {
-                let option = reader.take_any(&options).ok_or_else(|| reader.unexpected())?;
-                let largest = [i16::MAX.into(), i32::MAX.into(), i64::MAX];
-                match (option, reader.constant()?.parse::<i64>()) {
-                    ("START WITH" | "START", Ok(first @ 1..)) => start = first,
-                    ("CACHE", Ok(_)) | ("INCREMENT BY" | "INCREMENT" | "MINVALUE", Ok(1)) => {}
-                    ("MAXVALUE", Ok(last)) if largest.contains(&last) => {}
-                    _ => {
-                        return Err(Error::unsupported(format_args!(
-                            "this {option} of an identity column"
-                        )));
-                    }
-                }
-            }
-        }
+    if !reader.take("(") {
+        return Ok(Some((numbering, Options::default())));
     }
-    Ok(Some((numbering, start)))
+    let options = Options::read(reader)?;
+    reader.expect(")").map(|()| Some((numbering, options)))
 }
 
 impl Change<'_> {
     pub(crate) fn column(&self, reader: &mut Reader) -> Result<(Column, Rest)> {
         let name = reader.name()?;
         let serial = SERIALS.iter().find(|(word, _)| reader.take(word));
-        let mut column = new_column(
-            &name,
-            serial.map_or_else(|| reader.ty(), |(_, base)| Ok(base.ty()))?,
-        )?;
-        column.numbering = serial.map(|_| Numbering::Serial);
-        let mut rest = Rest::default();
+        let (ty, domain) =
+            serial.map_or_else(|| reader.ty(&self.schema), |(_, base)| Ok((base.ty(), None)))?;
+        let mut column = new_column(&name, ty)?;
+        column.extras.domain = domain;
+        let mut rest = Rest {
+            numbering: serial.map(|_| (Numbering::Serial, Options::default())),
+            ..Rest::default()
+        };
         while !reader.is_at_end() && !reader.sees(",") && !reader.sees(")") {
             let constraint_name = reader.take("CONSTRAINT").then(|| reader.name()).transpose()?;
             if reader.sees("COLLATE") {
@@ -157,7 +146,7 @@ impl Change<'_> {
                 self.set_default(&mut column, &expr)?;
             } else if reader.take("GENERATED") {
                 match identity(reader)? {
-                    Some((numbering, start)) => (column.numbering, column.start) = (Some(numbering), start),
+                    Some(numbering) => rest.numbering = Some(numbering),
                     None => {
                         reader.expect("ALWAYS AS")?;
                         rest.generated = Some(reader.parenthesized()?);
@@ -169,7 +158,7 @@ impl Change<'_> {
                     .push(Constraint::read(reader, constraint_name, Some(&name))?);
             }
         }
-        if column.numbering.is_some() {
+        if rest.numbering.is_some() {
             check_numbered(&column)?;
             require(&mut column);
         }
@@ -191,12 +180,16 @@ impl Change<'_> {
                     if ty.is(Base::Bpchar) {
                         ty.to_string()
                     } else {
-                        ty.sql_name()
+                        self.schema.refreshed().without_path().type_name(ty)
                     }
                 )
             }
-            expr => expr.to_string(),
+            expr => with_regclass(&self.source(expr, None)),
         };
+        // SQLite ignores the default of a rowid, so other clients would not use the sequence.
+        if column.is_own && column.declared == "INTEGER" && analyzer.plan.effect == crate::Effect::Writes {
+            "BIGINT".clone_into(&mut column.declared);
+        }
         if sql != "NULL" {
             column.clauses.push(Clause::parse(
                 None,
@@ -208,11 +201,12 @@ impl Change<'_> {
     }
 
     pub(crate) fn set_generated(&self, draft: &mut Draft, position: usize, expr: &Expr) -> Result<()> {
-        let mut analyzer = self.analyzer(Some(&draft.table))?;
+        let table = draft.table.clone();
+        let mut analyzer = self.analyzer(Some(&table))?;
         let (value, column) = (analyzer.expr(expr)?, &mut draft.table.columns[position]);
         let body = format!(
             "GENERATED ALWAYS AS {} ({}) STORED",
-            note(&expr.to_string()),
+            note(&self.source(expr, Some(&table))),
             analyzer.assign(value, column)?
         );
         column.clauses.retain(|clause| clause.rule != Rule::Generated);

@@ -114,10 +114,12 @@ impl Constraint {
 fn is_comparable(left: Type, right: Type) -> bool {
     let class = |ty: Type| match ty.base {
         base if base.is_integer() => Base::Int8,
-        Base::Varchar => Base::Text,
+        Base::Varchar | Base::Bpchar | Base::Citext => Base::Text,
+        Base::Numeric => Base::Int8,
         base => base,
     };
     left.shape == right.shape
+        && (left.base != Base::Enum || left == right)
         && (class(left) == class(right) || left.is(Base::Dynamic) || right.is(Base::Dynamic))
 }
 
@@ -268,7 +270,7 @@ impl Change<'_> {
     pub(crate) fn check_body(&self, table: &Table, expr: &Expr) -> Result<String> {
         Ok(format!(
             "CHECK {} ({})",
-            note(&expr.to_string()),
+            note(&self.source(expr, Some(table))),
             self.analyzer(Some(table))?.condition(expr, "CHECK")?
         ))
     }
@@ -380,15 +382,10 @@ impl Change<'_> {
             .iter()
             .filter(|column| column.numbering.is_some())
             .map(|column| column.name.clone());
-        let (name, columns) = match (numbered.next(), numbered.next(), key) {
-            (_, Some(_), _) => {
-                return Err(Error::unsupported(
-                    "a second serial or identity column in a table",
-                ));
-            }
-            (None, _, None) => return Ok(()),
-            (None, _, Some((name, columns))) => (name, names(&columns)),
-            (Some(column), _, key) => {
+        let (name, columns) = match (numbered.next(), key) {
+            (None, None) => return Ok(()),
+            (None, Some((name, columns))) => (name, names(&columns)),
+            (Some(column), key) => {
                 let name = match key {
                     Some((name, columns)) if columns == [column.clone()] => name,
                     other => {

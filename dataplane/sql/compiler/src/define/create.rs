@@ -5,6 +5,7 @@ use super::constraints::{Constraint, check_keyed};
 use super::{Change, Draft};
 use crate::analyze::{Analyzer, Rows, key};
 use crate::reader::{Reader, name_of, parts_of};
+use crate::schema::Options;
 use crate::schema::tokens::note;
 use crate::schema::{Index, PUBLIC, Part, Table, no_column};
 use crate::sql::{list, quoted};
@@ -14,18 +15,6 @@ use sqlparser::ast::Expr;
 /// Each is a B-tree, except a `gist` index on one geometry. The method and the operator class of an index
 /// change no result.
 const METHODS: [&str; 6] = ["btree", "hash", "gin", "gist", "spgist", "brin"];
-
-/// The extensions whose main functions are built in.
-const EXTENSIONS: [&str; 3] = ["postgis", "fuzzystrmatch", "unaccent"];
-
-/// CREATE EXTENSION changes nothing.
-pub(crate) fn extension(reader: &mut Reader) -> Result<&'static str> {
-    reader.take("IF NOT EXISTS");
-    match reader.name()? {
-        name if EXTENSIONS.contains(&name.as_str()) => Ok("CREATE EXTENSION"),
-        name => Err(Error::unsupported(format_args!("the extension {name}"))),
-    }
-}
 
 fn name_columns(rows: &mut Rows, names: &[String]) -> Result<()> {
     if names.len() > rows.items.len() || rows.items.is_empty() {
@@ -41,13 +30,23 @@ fn name_columns(rows: &mut Rows, names: &[String]) -> Result<()> {
     Ok(())
 }
 
-/// Skips the parameters of storage, such as a fill factor.
-fn skip_parameters(reader: &mut Reader) -> Result<()> {
-    if reader.take("WITH (") {
-        reader.list(&mut Reader::expr)?;
-        reader.expect(")")?;
+/// Reads the parameters of storage, such as a fill factor.
+fn parameters(reader: &mut Reader) -> Result<String> {
+    if !reader.take("WITH (") {
+        return Ok(String::new());
     }
-    Ok(())
+    let all = reader.list(&mut |reader| {
+        let name = reader.path()?.join(".");
+        Ok(format!(
+            "{name}={}",
+            reader
+                .take("=")
+                .then(|| reader.constant())
+                .transpose()?
+                .unwrap_or("true".to_owned())
+        ))
+    })?;
+    reader.expect(")").map(|()| all.join(","))
 }
 
 impl Change<'_> {
@@ -58,7 +57,10 @@ impl Change<'_> {
         is_temporary: bool,
     ) -> Result<&'static str> {
         let is_optional = reader.take("IF NOT EXISTS");
-        let name = self.schema.name_of(&reader.path()?)?;
+        let name = match reader.path()? {
+            path if is_temporary && path.len() == 1 => path[0].clone(),
+            path => self.schema.new_name_of(&path)?,
+        };
         if let Err(error) = self.check_free(&name, is_temporary) {
             self.excuse(is_optional, error)?;
             reader.rest();
@@ -88,7 +90,7 @@ impl Change<'_> {
             Change::push_column(&mut draft, column)
         })?;
         reader.expect(")")?;
-        skip_parameters(reader)?;
+        parameters(reader)?;
         reader.take("ON COMMIT PRESERVE ROWS");
         if rests.is_empty() {
             return Err(Error::unsupported("a table without columns"));
@@ -104,12 +106,17 @@ impl Change<'_> {
 
     /// Applies what the last columns of a draft have beyond their own clauses.
     pub(crate) fn complete(
-        &self,
+        &mut self,
         draft: &mut Draft,
         rests: Vec<Rest>,
         mut constraints: Vec<Constraint>,
     ) -> Result<()> {
         let first = draft.table.columns.len() - rests.len();
+        for (position, rest) in (first..).zip(&rests) {
+            if let Some((numbering, options)) = &rest.numbering {
+                self.number_column(draft, position, *numbering, options)?;
+            }
+        }
         if draft.table.columns[first..]
             .iter()
             .any(|column| column.numbering.is_some())
@@ -175,8 +182,19 @@ impl Change<'_> {
             )));
         }
         reader.expect("(")?;
+        let mut options = Options {
+            method: method
+                .flatten()
+                .filter(|method| *method != "btree")
+                .unwrap_or_default()
+                .to_owned(),
+            ..Options::default()
+        };
+        let mut positions = 0..;
         let (mut parts, labels): (Vec<Part>, Vec<String>) = reader
-            .list(&mut |reader| self.index_item(reader, &draft.table))?
+            .list(&mut |reader| {
+                self.index_item(reader, &draft.table, &mut options, positions.next().unwrap_or(0))
+            })?
             .into_iter()
             .unzip();
         reader.expect(")")?;
@@ -189,21 +207,25 @@ impl Change<'_> {
         {
             let key = crate::reader::read(&format!("spatial_idx({})", only.sql), Reader::expr)?;
             *only = self.index_part(&draft.table, &key)?;
+        } else {
+            // These serve operators that a B-tree cannot.
+            options.is_empty = matches!(options.method.as_str(), "gin" | "gist" | "spgist") && !is_unique;
         }
         if reader.take("INCLUDE") {
-            reader.names()?;
+            options.included = super::constraints::spelled(&draft.table, &reader.names()?)?;
         }
         reader.take("NULLS DISTINCT");
-        skip_parameters(reader)?;
+        options.remark = parameters(reader)?;
         let predicate = reader.take("WHERE").then(|| reader.expr()).transpose()?;
         let predicate = predicate.map(|expr| {
             let sql = self.analyzer(Some(&draft.table))?.condition(&expr, "WHERE")?;
             Ok(Part {
                 sql: sql.to_string(),
-                source: Some(expr.to_string()),
+                source: Some(self.source(&expr, Some(&draft.table))),
                 is_descending: false,
             })
         });
+        let predicate: Option<Result<Part>> = predicate;
         if is_unique {
             check_keyed(
                 &draft.table,
@@ -220,6 +242,10 @@ impl Change<'_> {
             table,
             is_unique,
             parts,
+            options: Options {
+                is_empty: options.is_empty && predicate.is_none(),
+                ..options
+            },
             predicate: predicate.transpose()?,
             ..Index::default()
         };
@@ -234,7 +260,13 @@ impl Change<'_> {
     }
 
     /// Reads a column or an expression of an index, and returns it with its part of a default name.
-    fn index_item(&self, reader: &mut Reader, table: &Table) -> Result<(Part, String)> {
+    fn index_item(
+        &self,
+        reader: &mut Reader,
+        table: &Table,
+        options: &mut Options,
+        position: usize,
+    ) -> Result<(Part, String)> {
         let mut expr = reader.expr()?;
         while let Expr::Nested(inner) = expr {
             expr = *inner;
@@ -244,10 +276,17 @@ impl Change<'_> {
             .iter()
             .any(|word| reader.sees(word))
         {
-            reader.path()?;
+            options
+                .classes
+                .insert(position, reader.path()?.pop().unwrap_or_default());
         }
         let is_descending = reader.take_any(&["ASC", "DESC"]) == Some("DESC");
-        reader.take_any(&["NULLS FIRST", "NULLS LAST"]);
+        if reader
+            .take_any(&["NULLS FIRST", "NULLS LAST"])
+            .is_some_and(|nulls| nulls.ends_with("FIRST") != is_descending)
+        {
+            options.reversed_nulls.push(position);
+        }
         let (part, label) = match &expr {
             Expr::Identifier(name) => {
                 let name = name_of(name);
@@ -277,20 +316,26 @@ impl Change<'_> {
         let mut analyzer = self.analyzer(Some(table))?;
         let value = analyzer.expr(expr)?;
         let value = analyzer.settled(value)?;
-        let sql = if matches!(value.ty.base, Base::Json | Base::Jsonb) {
+        if value.sql.facts().volatility > crate::tree::Volatility::Immutable {
+            return Err(Error::new(
+                state::INVALID_OBJECT_DEFINITION,
+                "functions in index expression must be marked IMMUTABLE",
+            ));
+        }
+        let sql = if matches!(value.ty.base, Base::Json | Base::Jsonb | Base::Enum) {
             value.sql
         } else {
             key(&value)?
         };
         Ok(Part {
             sql: sql.to_string(),
-            source: Some(expr.to_string()),
+            source: Some(self.source(expr, Some(table))),
             is_descending: false,
         })
     }
 
     pub(crate) fn create_view(&mut self, reader: &mut Reader, replaces: bool) -> Result<&'static str> {
-        let (name, names) = (self.schema.name_of(&reader.path()?)?, reader.names()?);
+        let (name, names) = (self.schema.new_name_of(&reader.path()?)?, reader.names()?);
         reader.expect("AS")?;
         let (query, mut analyzer) = (reader.query()?, self.analyzer(None)?);
         let rows = analyzer.query(&query)?;
@@ -305,6 +350,7 @@ impl Change<'_> {
         };
         for item in &rows.items {
             Change::push_column(&mut draft, new_column(&item.name, item.value.ty)?)?;
+            self.is_recent.update(|is| is || item.value.ty.is_recent());
         }
         let columns = list(
             draft
@@ -318,7 +364,7 @@ impl Change<'_> {
         } else {
             String::new()
         };
-        let sql = analyzer.statement_of(rows);
+        let (sql, source) = (analyzer.statement_of(rows), self.source(&query, None));
         match self
             .schema
             .get(&name)
@@ -344,13 +390,14 @@ impl Change<'_> {
         self.step(
             "CREATE VIEW",
             &name,
-            &format!("({columns}) {zone}AS {} {sql}", note(&query.to_string())),
+            &format!("({columns}) {zone}AS {} {sql}", note(&source)),
         );
         Ok("CREATE VIEW")
     }
 
     pub(crate) fn create_schema(&mut self, reader: &mut Reader) -> Result<&'static str> {
         let (is_optional, name) = (reader.take("IF NOT EXISTS"), reader.name()?);
+        reader.take("AUTHORIZATION").then(|| reader.name()).transpose()?;
         let prefix = format!("{name}.");
         if name.contains('.') || name.starts_with("pg_") || name == "information_schema" {
             return Err(Error::unsupported(format_args!(
@@ -361,7 +408,7 @@ impl Change<'_> {
             true => self.excuse(
                 is_optional,
                 Error::new(
-                    state::DUPLICATE_OBJECT,
+                    state::DUPLICATE_SCHEMA,
                     format_args!("schema \"{name}\" already exists"),
                 ),
             )?,

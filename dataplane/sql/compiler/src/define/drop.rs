@@ -3,6 +3,8 @@
 use super::alter::no_constraint;
 use super::{Change, Draft};
 use crate::reader::Reader;
+use crate::schema::definitions::Definition;
+use crate::schema::definitions::Trigger;
 use crate::schema::tokens::words;
 use crate::schema::{Clause, Index, PUBLIC, Role, Rule, Schema, Table};
 use crate::sql::quoted;
@@ -108,7 +110,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    fn drop_relation(&mut self, name: &str, others: &[String], cascades: bool) -> Result<()> {
+    pub(crate) fn drop_relation(&mut self, name: &str, others: &[String], cascades: bool) -> Result<()> {
         let Some(table) = self.schema.tables.remove(&name.to_ascii_lowercase()) else {
             return Ok(());
         };
@@ -122,6 +124,16 @@ impl Change<'_> {
         self.schema
             .indexes
             .retain(|index| !index.table.eq_ignore_ascii_case(name));
+        self.schema
+            .own_triggers
+            .retain(|trigger| !trigger.table.eq_ignore_ascii_case(name));
+        self.dropped_sequences.extend(
+            table
+                .columns
+                .iter()
+                .flat_map(|column| &column.extras.sequences)
+                .map(|sequence| (sequence.clone(), cascades)),
+        );
         Ok(())
     }
 
@@ -139,7 +151,9 @@ impl Change<'_> {
         let mut names = Vec::new();
         for path in paths {
             match self.schema.find(&path) {
-                Some(table) if table.view.is_some() == are_views => names.push(table.name.clone()),
+                Some(table) if table.view.is_some() == are_views && table.extras.sequence.is_none() => {
+                    names.push(table.name.clone())
+                }
                 Some(table) => {
                     return Err(Error::new(
                         state::WRONG_OBJECT_TYPE,
@@ -175,14 +189,46 @@ impl Change<'_> {
             let tables = self.schema.tables.values().filter(|it| {
                 self.schema.split(&it.name).0 == schema && !it.is_temporary && !self.schema.is_shadow(it)
             });
-            let names: Vec<String> = tables.map(|table| table.name.clone()).collect();
-            if let Some(first) = names.first().filter(|_| !cascades) {
+            let (sequences, tables): (Vec<&Table>, Vec<&Table>) =
+                tables.partition(|table| table.extras.sequence.is_some());
+            let names: Vec<String> = tables.iter().map(|table| table.name.clone()).collect();
+            let sequences = Vec::from_iter(sequences.iter().map(|table| table.name.clone()));
+            let is_within = |definition: &&Definition| {
+                definition
+                    .identity()
+                    .is_some_and(|(_, name)| self.schema.split(name).0 == schema)
+            };
+            let definitions = Vec::from_iter(self.schema.definitions.values().filter(is_within).cloned());
+            let others = definitions
+                .iter()
+                .filter_map(|definition| Some(definition.identity()?.1));
+            if let Some(first) = names
+                .iter()
+                .chain(&sequences)
+                .map(String::as_str)
+                .chain(others)
+                .next()
+                .filter(|_| !cascades)
+            {
                 return Err(depends(&self.schema, &schema, first));
             }
             names
                 .iter()
                 .try_for_each(|name| self.drop_relation(name, &names, true))?;
+            sequences
+                .iter()
+                .try_for_each(|name| self.drop_sequence(name, true))?;
+            for definition in &definitions {
+                match definition {
+                    Definition::Routine(routine) => self.drop_routine(routine, true)?,
+                    other => self.drop_type(other, true)?,
+                }
+            }
+            self.schema.definitions.retain(
+                |_, own| !matches!(own, Definition::Extension(extension) if extension.schema == schema),
+            );
             if schema != PUBLIC {
+                self.schema.namespaces.remove(&schema);
                 self.step("DROP VIEW", &format!("{schema}."), "");
             }
         }
@@ -269,6 +315,32 @@ impl Change<'_> {
                 "dropping the last column, or one that a generated column uses,",
             ));
         }
+        let uses_it = |trigger: &&Trigger| {
+            trigger.columns.contains(&name)
+                || trigger
+                    .condition
+                    .iter()
+                    .any(|text| words(text).contains(&name.to_ascii_lowercase()))
+        };
+        for trigger in Vec::from_iter(
+            self.schema
+                .triggers_of(&table)
+                .into_iter()
+                .filter(uses_it)
+                .cloned(),
+        ) {
+            cascades
+                .then(|| self.remove_trigger(&table, &trigger.name))
+                .ok_or_else(|| depends(&self.schema, &name, &trigger.name))?;
+        }
+        self.detach_triggers(&table);
+        self.dropped_sequences.extend(
+            draft.table.columns[position]
+                .extras
+                .sequences
+                .iter()
+                .map(|sequence| (sequence.clone(), cascades)),
+        );
         self.drop_views_on(&table, Some(&name), &[], cascades)?;
         self.drop_references(&table, &is_among, &[], cascades)?;
         let mut draft = self.draft_of(&table)?;
@@ -277,7 +349,9 @@ impl Change<'_> {
         if was_numbered || primary.iter().any(|(_, key)| is_among(key)) {
             self.set_primary(&mut draft, primary.filter(|(_, key)| !is_among(key)))?;
         }
-        draft.indexes.retain(|index| !index.mentions(&name));
+        draft
+            .indexes
+            .retain(|index| !index.mentions(&name) && !index.options.included.contains(&name));
         // A check that does not use the column may be written in its definition.
         let own = draft.table.columns[position].clauses.clone();
         let strays = own
@@ -296,20 +370,5 @@ impl Change<'_> {
         draft.table.columns.remove(position);
         self.schema.insert(draft.table);
         Ok(())
-    }
-
-    /// A migration sends this for a column that may have been a `serial`.
-    pub(crate) fn drop_absent_sequences(&mut self, reader: &mut Reader) -> Result<&'static str> {
-        for path in reader.list(&mut Reader::path)? {
-            if self.table_of_sequence(&path).is_ok() {
-                return Err(Error::unsupported("dropping the sequence of a column"));
-            }
-            self.notices.push(format!(
-                "sequence \"{}\" does not exist, skipping",
-                path.join(".")
-            ));
-        }
-        reader.cascades();
-        Ok("DROP SEQUENCE")
     }
 }

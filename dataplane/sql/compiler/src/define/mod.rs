@@ -3,7 +3,7 @@
 //! A [`Change`] keeps a copy of the schema, and each of its steps brings the database to the state of that
 //! copy. So a later action of an ALTER TABLE sees the result of an earlier one.
 
-mod alter;
+pub(crate) mod alter;
 pub(crate) mod columns;
 pub(crate) mod constraints;
 mod create;
@@ -11,15 +11,15 @@ pub(crate) mod drop;
 mod maintain;
 mod redefine;
 
-pub(crate) use maintain::set_sequence;
-
 use crate::Effect;
 use crate::analyze::{Analyzer, Destination};
 use crate::mysql::Modes;
 use crate::reader::Reader;
+use crate::schema::definitions::{Comments, Definition};
 use crate::schema::{Index, Schema, Table};
 use crate::sql::quoted;
 use orion_sql_types::{Error, Result, Zone, state};
+use std::cell::Cell;
 
 pub(crate) struct Change<'a> {
     pub schema: Schema,
@@ -30,6 +30,12 @@ pub(crate) struct Change<'a> {
     pub effect: Effect,
     pub pins: bool,
     is_impatient: bool,
+    /// Whether it stores something that needs format level 7.
+    pub is_recent: Cell<bool>,
+    /// Whether it has made triggers again, which even TRUNCATE may do.
+    pub is_redefining: bool,
+    /// The sequences of dropped columns, each with whether the drop cascades. They go after all tables.
+    pub dropped_sequences: Vec<(String, bool)>,
 }
 
 /// A table with its indexes, as it should become.
@@ -43,66 +49,6 @@ pub(crate) struct Draft {
 
 /// Reads the rest of a statement, and returns its tag. The analyzer is that of the client's statement.
 pub(crate) type Handler = fn(&mut Change<'_>, &mut Reader, &mut Analyzer<'_>) -> Result<&'static str>;
-
-pub(crate) const HANDLERS: [(&str, Handler); 25] = [
-    ("CREATE TABLE", |change, reader, analyzer| {
-        change.create_table(reader, analyzer, false)
-    }),
-    ("CREATE UNLOGGED TABLE", |change, reader, analyzer| {
-        change.create_table(reader, analyzer, false)
-    }),
-    ("CREATE TEMP TABLE", |change, reader, analyzer| {
-        change.create_table(reader, analyzer, true)
-    }),
-    ("CREATE TEMPORARY TABLE", |change, reader, analyzer| {
-        change.create_table(reader, analyzer, true)
-    }),
-    ("CREATE INDEX", |change, reader, _| {
-        change.create_index(reader, false)
-    }),
-    ("CREATE UNIQUE INDEX", |change, reader, _| {
-        change.create_index(reader, true)
-    }),
-    ("CREATE VIEW", |change, reader, _| {
-        change.create_view(reader, false)
-    }),
-    ("CREATE OR REPLACE VIEW", |change, reader, _| {
-        change.create_view(reader, true)
-    }),
-    ("CREATE SCHEMA", |change, reader, _| change.create_schema(reader)),
-    ("CREATE EXTENSION", |_, reader, _| create::extension(reader)),
-    ("ALTER TABLE", |change, reader, _| change.alter_table(reader)),
-    ("ALTER INDEX", |change, reader, _| change.alter_index(reader)),
-    ("DROP TABLE", |change, reader, _| {
-        change.drop_tables(reader, false)
-    }),
-    ("DROP VIEW", |change, reader, _| change.drop_tables(reader, true)),
-    ("DROP INDEX", |change, reader, _| change.drop_indexes(reader)),
-    ("DROP SCHEMA", |change, reader, _| change.drop_schemas(reader)),
-    ("DROP SEQUENCE IF EXISTS", |change, reader, _| {
-        change.drop_absent_sequences(reader)
-    }),
-    ("TRUNCATE", |change, reader, _| change.truncate(reader)),
-    ("LOCK", |change, reader, _| change.lock(reader)),
-    ("SET CONSTRAINTS", |change, reader, _| {
-        change.set_constraints(reader)
-    }),
-    ("ANALYZE", |change, reader, _| {
-        change.analyze(reader).map(|()| "ANALYZE")
-    }),
-    ("VACUUM ANALYZE", |change, reader, _| {
-        change.analyze(reader).map(|()| "VACUUM")
-    }),
-    ("VACUUM FULL", |_, _, _| {
-        Err(Error::unsupported(
-            "VACUUM FULL in this dialect (run `orion db vacuum` instead)",
-        ))
-    }),
-    ("VACUUM", |change, reader, _| change.vacuum(reader)),
-    ("ALTER SEQUENCE", |change, reader, _| {
-        change.alter_sequence(reader)
-    }),
-];
 
 impl Change<'_> {
     /// Returns the steps of a statement, if it is one of these.
@@ -125,17 +71,122 @@ impl Change<'_> {
             effect: Effect::Writes,
             pins: false,
             is_impatient: false,
+            is_recent: Cell::new(false),
+            is_redefining: false,
+            dropped_sequences: Vec::new(),
         };
+        change.prune_comments();
         analyzer.plan.tag = handler(&mut change, reader, analyzer)?;
+        if change.effect == Effect::Writes {
+            change.finish(schema)?;
+        }
         analyzer.note_effect(change.effect);
+        analyzer.plan.defines = change.effect == Effect::Writes
+            && (!analyzer.plan.tag.starts_with("TRUNCATE") || change.is_redefining);
         let plan = &mut analyzer.plan;
         (plan.notices, plan.pins, plan.is_impatient) = (change.notices, change.pins, change.is_impatient);
         Ok(Some(change.steps))
     }
 
+    /// Stores the definitions and the triggers that differ from those of `old`.
+    fn finish(&mut self, old: &Schema) -> Result<()> {
+        for (name, cascades) in std::mem::take(&mut self.dropped_sequences) {
+            self.drop_sequence(&name, cascades)?;
+        }
+        self.prune_comments();
+        let (before, after) = (&old.definitions, &self.schema.definitions);
+        let dropped = before
+            .iter()
+            .filter(|(key, definition)| after.get(*key) != Some(definition));
+        let mut steps = Vec::from_iter(dropped.map(|(key, _)| format!("DROP VIEW {}", quoted(key))));
+        let added = after
+            .iter()
+            .filter(|(key, definition)| before.get(*key) != Some(definition));
+        for (_, definition) in added {
+            // Earlier releases ignore these, and accepted CREATE EXTENSION.
+            self.is_recent
+                .update(|is| is || !matches!(definition, Definition::Extension(_)));
+            steps.push(definition.to_sql());
+        }
+        self.steps.append(&mut steps);
+        self.attach_triggers()?;
+        if self.is_recent.get() {
+            self.require_format();
+        }
+        Ok(())
+    }
+
+    /// Gives a table another name in the copy and in SQLite.
+    pub fn rename_table(&mut self, old: &str, new: &str) {
+        self.detach_triggers(old);
+        self.step("ALTER TABLE", old, &format!("RENAME TO {}", quoted(new)));
+        let schema = &mut *self.schema;
+        schema
+            .own_triggers
+            .iter_mut()
+            .map(|trigger| &mut trigger.table)
+            .chain(schema.indexes.iter_mut().map(|index| &mut index.table))
+            .filter(|table| *table == old)
+            .for_each(|table| new.clone_into(table));
+        if let Some(Definition::Comments(comments)) =
+            schema.definitions.remove(&Definition::comments_key(old))
+        {
+            self.define(Definition::Comments(Comments {
+                owner: new.to_owned(),
+                ..comments
+            }));
+        }
+        if let Some(table) = self.schema.tables.remove(&old.to_ascii_lowercase()) {
+            self.schema.insert(Table {
+                name: new.to_owned(),
+                ..table
+            });
+        }
+    }
+
+    /// Gives a column another name in the copy and in SQLite.
+    pub fn rename_column(&mut self, table: &str, old: &str, new: &str) {
+        self.detach_triggers(table);
+        self.step(
+            "ALTER TABLE",
+            table,
+            &format!("RENAME COLUMN {} TO {}", quoted(old), quoted(new)),
+        );
+        self.move_comment(table, "column", old, new);
+        let schema = &mut *self.schema;
+        let columns = schema
+            .tables
+            .get_mut(&table.to_ascii_lowercase())
+            .into_iter()
+            .flat_map(|table| &mut table.columns);
+        let mut names = Vec::from_iter(columns.map(|column| &mut column.name));
+        for trigger in schema
+            .own_triggers
+            .iter_mut()
+            .filter(|trigger| trigger.table == table)
+        {
+            trigger.condition = trigger
+                .condition
+                .as_ref()
+                .map(|text| crate::reader::renamed(text, old, new));
+            names.extend(&mut trigger.columns);
+        }
+        names
+            .into_iter()
+            .filter(|name| *name == old)
+            .for_each(|name| new.clone_into(name));
+    }
+
     /// An analyzer for what the schema stores, in which the columns of `table` are visible.
     pub fn analyzer(&self, table: Option<&Table>) -> Result<Analyzer<'_>> {
         let mut analyzer = Analyzer::new(&self.schema, self.zone, Destination::Schema, Vec::new());
+        (analyzer.is_recent, analyzer.modes) = (
+            Some(&self.is_recent),
+            Modes {
+                concat_bytes: None,
+                ..self.modes
+            },
+        );
         table.map(|table| analyzer.enter_table(table)).transpose()?;
         Ok(analyzer)
     }
@@ -156,6 +207,7 @@ impl Change<'_> {
             .get(name)
             .is_some_and(|table| table.is_temporary || !is_temporary);
         match is_table
+            || (!is_temporary && self.schema.get(name).is_none() && self.schema.owner_of(name).is_some())
             || self
                 .schema
                 .indexes

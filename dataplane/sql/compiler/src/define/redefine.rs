@@ -67,6 +67,7 @@ pub(crate) fn check_references(table: &str) -> String {
 impl Change<'_> {
     pub(crate) fn create(&mut self, draft: Draft) -> Result<()> {
         self.pins |= draft.table.is_temporary;
+        self.note_formats(&draft.table);
         self.steps.push(draft.table.to_sql());
         self.replace_indexes(&draft.table.name, &[], &draft.indexes)?;
         self.schema.insert(draft.table);
@@ -78,6 +79,10 @@ impl Change<'_> {
             table: old, indexes, ..
         } = self.draft_of(&draft.table.name)?;
         let name = &old.name;
+        self.note_formats(&draft.table);
+        if old.columns != draft.table.columns || old.constraints != draft.table.constraints {
+            self.detach_triggers(name);
+        }
         if !is_in_place(&old, &draft) {
             return self.rebuild(&old, draft);
         }
@@ -109,6 +114,12 @@ impl Change<'_> {
             .extend(has_new_references.then(|| check_references(name)));
         self.schema.insert(draft.table);
         Ok(())
+    }
+
+    fn note_formats(&self, table: &Table) {
+        let is_recent =
+            table.extras.sequence.is_some() || table.columns.iter().any(|column| column.ty.is_recent());
+        self.is_recent.update(|is| is || is_recent);
     }
 
     /// The stored indexes that need not be made again.
@@ -151,6 +162,7 @@ impl Change<'_> {
 
     fn rebuild(&mut self, old: &Table, draft: Draft) -> Result<()> {
         let (name, copy) = (&old.name, format!("{PRIVATE}_copy"));
+        self.detach_triggers(name);
         let rowid = draft.table.rowid().map(|position| &draft.table.columns[position]);
         let source = |column: &Column| {
             let conversion = draft

@@ -3,6 +3,7 @@
 use super::definitions::{self, BINARY, CASELESS, key_name};
 use crate::analyze::table_columns;
 use crate::postgres::catalog::{Content, Entry};
+use crate::schema::definitions::Action;
 use crate::schema::{Column, Index, Role, Rule, Schema, Table};
 use orion_sql_types::mysql::{Class, Name};
 use serde_json::{Value, json};
@@ -38,11 +39,13 @@ const RELATIONS: [(&str, &str); 21] = [
     ("CHARACTER_SETS", "CHARACTER_SET_NAME, DEFAULT_COLLATE_NAME, DESCRIPTION, MAXLEN int8"),
     ("ENGINES", "ENGINE, SUPPORT, COMMENT, TRANSACTIONS, XA, SAVEPOINTS"),
     ("_DEFINITIONS", "TABLE_NAME, DEFINITION, CHARACTER_SET_CLIENT, COLLATION_CONNECTION"),
+    ("TRIGGERS", "TRIGGER_CATALOG, TRIGGER_SCHEMA, TRIGGER_NAME, EVENT_MANIPULATION, EVENT_OBJECT_CATALOG, \
+        EVENT_OBJECT_SCHEMA, EVENT_OBJECT_TABLE, ACTION_ORDER int8, ACTION_CONDITION, ACTION_STATEMENT, ACTION_ORIENTATION, \
+        ACTION_TIMING, CREATED timestamp, SQL_MODE, DEFINER, CHARACTER_SET_CLIENT, COLLATION_CONNECTION, \
+        DATABASE_COLLATION, _DEFINITION"),
     // The rest have no rows.
     ("_STATUS", "VARIABLE_NAME, VALUE"),
     ("ROUTINES", "SPECIFIC_NAME, ROUTINE_CATALOG, ROUTINE_SCHEMA, ROUTINE_NAME, ROUTINE_TYPE, ROUTINE_DEFINITION, ROUTINE_COMMENT"),
-    ("TRIGGERS", "TRIGGER_SCHEMA, TRIGGER_NAME, EVENT_MANIPULATION, EVENT_OBJECT_SCHEMA, EVENT_OBJECT_TABLE, \
-        ACTION_STATEMENT, ACTION_TIMING"),
     ("EVENTS", "EVENT_SCHEMA, EVENT_NAME"),
     ("KEYWORDS", "WORD, RESERVED int8"),
     ("COLUMN_STATISTICS", "SCHEMA_NAME, TABLE_NAME, COLUMN_NAME, HISTOGRAM json"),
@@ -125,11 +128,22 @@ impl Rows<'_> {
         }
         keys.iter().for_each(|key| self.key(table, key));
         self.constraints(table);
+        let triggers = self.schema.triggers_of(name);
+        for (index, trigger) in triggers.iter().enumerate() {
+            let Action::Mysql(body, modes) = &trigger.action else { continue };
+            let (timing, event) = (if trigger.is_before { "BEFORE" } else { "AFTER" }, &trigger.events[0]);
+            let order = triggers[..=index].iter().filter(|other| (other.is_before, &other.events) == (trigger.is_before, &trigger.events));
+            let (own, on) = (super::lexer::quoted(&trigger.name), super::lexer::quoted(name));
+            self.add("TRIGGERS", json!([
+                "def", db, trigger.name, event, "def", db, name, order.count(), null, body, "ROW", timing, null, modes.sql_mode(), "",
+                "utf8mb4", CASELESS, CASELESS, format!("CREATE TRIGGER {own} {timing} {event} ON {on} FOR EACH ROW {body}"),
+            ]));
+        }
     }
 
     fn column(&mut self, table: &Table, column: &Column, number: usize, keys: &[Index]) {
         let (ty, name) = (column.ty, column.ty.mysql_name());
-        let (collation, default) = (definitions::collation(ty), definitions::default(column));
+        let (collation, default) = (definitions::declared(column), definitions::default(column));
         let length = match name {
             Name::Enum => column.extras.members.iter().map(|it| it.chars().count() as u64).max(),
             _ if name.is_long() => Some((1 << name.bits()) - 1),
@@ -159,8 +173,8 @@ impl Rows<'_> {
         self.add("COLUMNS", json!([
             "def", self.schema.database(), table.name, column.name, number, default.map(|it| it.0),
             if column.is_required() { "NO" } else { "YES" }, name.word(), length, octets, digits, scale,
-            ty.places().filter(|_| matches!(ty.class(), Class::Datetime | Class::Time)), collation.map(|_| "utf8mb4"),
-            collation, definitions::column_type(column), role.unwrap_or(""), Vec::from_iter(extras.into_iter().flatten()).join(" "),
+            ty.places().filter(|_| matches!(ty.class(), Class::Datetime | Class::Time)), collation.map(|names| names.0),
+            collation.map(|names| names.1), definitions::column_type(column), role.unwrap_or(""), Vec::from_iter(extras.into_iter().flatten()).join(" "),
             "select,insert,update,references", column.extras.comment, generated.unwrap_or(""), null,
         ]));
     }
@@ -172,12 +186,15 @@ impl Rows<'_> {
             self.add("TABLE_CONSTRAINTS", json!(["def", db, name, db, table.name, kind, "YES"]));
         }
         for (part, number) in key.parts.iter().zip(1..) {
-            let column = part.column();
+            let column = definitions::column_of(key, number - 1);
+            let prefix = key.options.classes.get(&(number - 1)).and_then(|length| length.parse::<u32>().ok());
+            let is_fulltext = key.options.method == definitions::FULLTEXT;
             let is_required = column.as_ref().and_then(|it| table.position(it)).is_some_and(|at| table.columns[at].is_required());
             self.add("STATISTICS", json!([
                 "def", db, table.name, i32::from(!key.is_unique), db, name, number, column,
-                if part.is_descending { "D" } else { "A" }, null, null, null, if is_required { "" } else { "YES" }, "BTREE", "",
-                "", "YES", column.is_none().then_some(&part.sql),
+                (!is_fulltext).then_some(if part.is_descending { "D" } else { "A" }), null, prefix, null,
+                if is_required { "" } else { "YES" }, if is_fulltext { "FULLTEXT" } else { "BTREE" }, "", key.options.remark, "YES",
+                column.is_none().then_some(&part.sql),
             ]));
             if key.is_unique {
                 self.add("KEY_COLUMN_USAGE", json!(["def", db, name, "def", db, table.name, column, number, null, null, null, null]));

@@ -45,8 +45,8 @@ pub enum Command {
     Set(Vec<(String, Operand)>),
     /// USE.
     Use(String),
-    /// CREATE DATABASE IF NOT EXISTS.
-    RequireDatabase(String),
+    /// CREATE DATABASE, and whether it has IF NOT EXISTS.
+    RequireDatabase(String, bool),
     /// KILL QUERY.
     Cancel(i32),
     /// LOCK TABLES, all of them for writing.
@@ -104,7 +104,7 @@ fn command(reader: &mut Reader) -> Result<Command> {
         "BEGIN WORK", "BEGIN", "START TRANSACTION", "COMMIT WORK", "COMMIT", "ROLLBACK WORK TO", "ROLLBACK TO",
         "ROLLBACK WORK", "ROLLBACK", "SAVEPOINT", "RELEASE SAVEPOINT", "SET", "USE", "KILL QUERY", "LOCK TABLES",
         "LOCK TABLE", "UNLOCK TABLES", "UNLOCK TABLE", "SHOW WARNINGS", "SHOW GLOBAL VARIABLES",
-        "SHOW SESSION VARIABLES", "SHOW VARIABLES", "SHOW", "CREATE DATABASE IF NOT EXISTS", "CREATE SCHEMA IF NOT EXISTS",
+        "SHOW SESSION VARIABLES", "SHOW VARIABLES", "SHOW", "CREATE DATABASE", "CREATE SCHEMA",
     ];
     let phrase = reader.take_any(&phrases).unwrap_or_default();
     Ok(match phrase.split_once(' ').unwrap_or((phrase, "")) {
@@ -144,14 +144,9 @@ fn command(reader: &mut Reader) -> Result<Command> {
             Command::ShowVariables(prefix, super::show::filter(reader, "Variable_name")?)
         }
         ("CREATE", _) => {
-            let name = reader.name()?;
+            let (is_optional, name) = (reader.take("IF NOT EXISTS"), reader.name()?);
             reader.rest();
-            Command::RequireDatabase(name)
-        }
-        _ if reader.sees("CREATE") => {
-            return Err(Error::unsupported(
-                "CREATE DATABASE (run `orion db create` instead)",
-            ));
+            Command::RequireDatabase(name, is_optional)
         }
         _ => return Err(reader.unexpected()),
     })

@@ -8,6 +8,9 @@ use orion_sql_types::mysql::{Class, Name};
 pub(crate) const CASELESS: &str = "utf8mb4_0900_ai_ci";
 pub(crate) const BINARY: &str = "utf8mb4_0900_bin";
 
+/// The method of a FULLTEXT index.
+pub(crate) const FULLTEXT: &str = "FULLTEXT";
+
 /// SQLite's indexes share one namespace, so an index is stored as `table/name`.
 pub(crate) fn key_name(key: &Index) -> &str {
     match key.role {
@@ -30,6 +33,7 @@ pub(crate) fn sort_keys(table: &Table, keys: &mut [Index]) {
             key.role != Role::Primary,
             !key.is_unique,
             !is_required(table, key) && key.is_unique,
+            key.options.is_empty,
         )
     });
 }
@@ -49,12 +53,41 @@ pub(crate) fn collation(ty: Type) -> Option<&'static str> {
     matches!(ty.class(), Class::Text | Class::Other).then_some(name)
 }
 
-pub(crate) fn table_collation(table: &Table) -> &'static str {
-    if table.extras.is_caseless {
-        CASELESS
-    } else {
-        BINARY
+pub(crate) fn table_collation(table: &Table) -> &str {
+    match table.extras.collation.as_str() {
+        "" if table.extras.is_caseless => CASELESS,
+        "" => BINARY,
+        declared => declared,
     }
+}
+
+/// The character set and the collation of a column as they were declared.
+pub(crate) fn declared(column: &Column) -> Option<(&str, &str)> {
+    collation(column.ty).map(|own| {
+        with_set(if column.extras.collation.is_empty() {
+            own
+        } else {
+            &column.extras.collation
+        })
+    })
+}
+
+fn with_set(collation: &str) -> (&str, &str) {
+    (collation.split('_').next().unwrap_or_default(), collation)
+}
+
+/// The column of a part of a key, also if only its prefix counts.
+pub(crate) fn column_of(key: &Index, position: usize) -> Option<String> {
+    let part = &key.parts[position];
+    let prefixed = || {
+        crate::schema::tokens::tokens(&part.sql)
+            .get(1)?
+            .names()
+            .into_iter()
+            .next()
+    };
+    part.column()
+        .or_else(|| prefixed().filter(|_| key.options.classes.contains_key(&position)))
 }
 
 pub(crate) fn column_type(column: &Column) -> String {
@@ -95,7 +128,7 @@ pub(crate) fn clock(ty: Type) -> String {
 
 fn column(table: &Table, column: &Column) -> String {
     let (name, generated) = (column.ty.mysql_name(), column.clause(&Rule::Generated));
-    let own = collation(column.ty).filter(|it| *it != table_collation(table));
+    let own = declared(column).filter(|(_, own)| *own != table_collation(table));
     let shows_null = !column.is_required() && !name.is_long() && generated.is_none();
     let default = column
         .clause(&Rule::Default)
@@ -103,7 +136,7 @@ fn column(table: &Table, column: &Column) -> String {
         .or(shows_null.then_some("NULL"));
     let parts = [
         Some(format!("  {} {}", quoted(&column.name), column_type(column))),
-        own.map(|it| format!("CHARACTER SET utf8mb4 COLLATE {it}")),
+        own.map(|(set, collation)| format!("CHARACTER SET {set} COLLATE {collation}")),
         generated.map(|it| format!("GENERATED ALWAYS AS ({}) STORED", source(it))),
         match column.is_required() {
             true => Some("NOT NULL".to_owned()),
@@ -120,21 +153,38 @@ fn column(table: &Table, column: &Column) -> String {
 }
 
 fn key(key: &Index) -> String {
-    let parts = key.parts.iter().map(|part| {
-        let name = part
-            .column()
-            .map_or_else(|| format!("({})", part.sql), |it| quoted(&it));
-        name + if part.is_descending { " DESC" } else { "" }
+    let parts = key.parts.iter().enumerate().map(|(position, part)| {
+        let name = column_of(key, position).map_or_else(|| format!("({})", part.sql), |name| quoted(&name));
+        let prefix = key
+            .options
+            .classes
+            .get(&position)
+            .map(|length| format!("({length})"))
+            .unwrap_or_default();
+        name + &prefix + if part.is_descending { " DESC" } else { "" }
     });
     let head = match key.role {
         Role::Primary => "PRIMARY KEY".to_owned(),
         _ => format!(
             "{}KEY {}",
-            if key.is_unique { "UNIQUE " } else { "" },
+            if key.is_unique {
+                "UNIQUE "
+            } else if key.options.method == FULLTEXT {
+                "FULLTEXT "
+            } else {
+                ""
+            },
             quoted(key_name(key))
         ),
     };
-    format!("  {head} ({})", Vec::from_iter(parts).join(","))
+    let comment = Some(&key.options.remark)
+        .filter(|text| !text.is_empty())
+        .map(|text| format!(" COMMENT {}", string(text)));
+    format!(
+        "  {head} ({}){}",
+        Vec::from_iter(parts).join(","),
+        comment.unwrap_or_default()
+    )
 }
 
 pub(crate) fn create(schema: &Schema, table: &Table) -> String {
@@ -174,9 +224,10 @@ pub(crate) fn create(schema: &Schema, table: &Table) -> String {
     }
     let comment = Some(&table.extras.comment).filter(|it| !it.is_empty());
     format!(
-        "CREATE TABLE {} (\n{}\n) ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 COLLATE={}{}",
+        "CREATE TABLE {} (\n{}\n) ENGINE=InnoDB DEFAULT CHARSET={} COLLATE={}{}",
         quoted(&table.name),
         lines.join(",\n"),
+        with_set(table_collation(table)).0,
         table_collation(table),
         comment
             .map(|it| format!(" COMMENT={}", string(it)))

@@ -7,6 +7,7 @@ use crate::analyze::{Analyzer, Field, Typed};
 use crate::define::Handler;
 use crate::dialect::{Dialect, Item, Lexemes, Rules};
 use crate::postgres::catalog::Entry;
+use crate::reader::Reader;
 use crate::schema::{Column, Index, Schema, Table};
 use crate::tree::Sql;
 use orion_sql_types::cast::Context;
@@ -29,7 +30,6 @@ impl Dialect for Mysql {
             joins_from_left: true,
             has_table_functions: false,
             types_literals: true,
-            prefers_variables: true,
         }
     }
 
@@ -100,8 +100,9 @@ impl Dialect for Mysql {
         analyzer.mysql_aggregate(name, arguments, clauses)
     }
 
-    fn item(&self, analyzer: &mut Analyzer<'_>, item: Item<'_>, _: &mut Vec<Field>) -> Result<Field> {
-        let value = analyzer.expr(item.expr)?;
+    fn item(&self, analyzer: &mut Analyzer<'_>, item: Item<'_>, items: &mut Vec<Field>) -> Result<Field> {
+        let call = analyzer.session_call(&item, items, analyze::lock_signature)?;
+        let value = call.map_or_else(|| analyzer.expr(item.expr), Ok)?;
         Ok(analyzer.mysql_item(item.index, item.expr, item.alias, value))
     }
 
@@ -110,11 +111,25 @@ impl Dialect for Mysql {
     }
 
     fn complete_groups(&self, analyzer: &mut Analyzer<'_>, select: &Select) {
-        analyzer.mysql_determine(select);
+        match analyzer.modes.allows_ungrouped {
+            true => analyzer.scope().uses.clear(),
+            false => analyzer.mysql_determine(select),
+        }
     }
 
     fn assign(&self, analyzer: &mut Analyzer<'_>, value: Typed, column: &Column) -> Result<Sql> {
         analyzer.mysql_assign(value, column)
+    }
+
+    fn variable_type(&self, _: &Schema, reader: &mut Reader) -> Result<Type> {
+        define::read_type(reader)
+    }
+
+    fn for_variable(&self, analyzer: &mut Analyzer<'_>, value: Typed, ty: Type) -> Result<Typed> {
+        match ty.base {
+            Base::Bool => analyzer.mysql_truth(value),
+            _ => analyzer.mysql_cast(value, ty),
+        }
     }
 
     fn number(

@@ -6,10 +6,11 @@ use std::ops::Range;
 const VERSION: u32 = 80400;
 
 /// These functions without arguments are variables of the connection.
-const VARIABLES: [&str; 10] = [
+const VARIABLES: [&str; 11] = [
     "connection_id",
     "current_user",
     "database",
+    "found_rows",
     "last_insert_id",
     "row_count",
     "schema",

@@ -24,6 +24,7 @@ use crate::analyze::{Analyzer, Destination};
 use crate::define::Change;
 use crate::long_insert::LongInsert;
 use crate::reader::{self, Reader};
+use crate::routine::Environment;
 use crate::{Plan, Schema, statement};
 use orion_sql_types::{Error, Result, Type, Zone, state};
 
@@ -36,8 +37,15 @@ const COMMANDS: &str = "ALTER ANALYZE BINLOG CACHE CALL CHANGE CHECK CHECKSUM CR
     VALUES XA";
 
 /// The variables of a connection that change what a statement means.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
+#[serde(default)]
 pub struct Modes {
+    /// `sql_mode` lacks both strict modes, so a required column without a value gets the empty one of its type.
+    pub is_lenient: bool,
+    /// `sql_mode` lacks those or `NO_ZERO_DATE`.
+    pub takes_zero_dates: bool,
+    /// `sql_mode` lacks `ONLY_FULL_GROUP_BY`.
+    pub allows_ungrouped: bool,
     /// `foreign_key_checks` is off.
     pub ignores_references: bool,
     /// `sql_mode` has `NO_AUTO_VALUE_ON_ZERO`.
@@ -50,9 +58,37 @@ pub struct Modes {
     pub select_limit: Option<u64>,
 }
 
+impl Modes {
+    /// A value of `sql_mode` that has the same effect.
+    pub(crate) fn sql_mode(self) -> String {
+        let modes = [
+            (!self.allows_ungrouped, "ONLY_FULL_GROUP_BY"),
+            (self.subtracts_signed, "NO_UNSIGNED_SUBTRACTION"),
+            (self.keeps_zero, "NO_AUTO_VALUE_ON_ZERO"),
+            (!self.is_lenient, "STRICT_TRANS_TABLES"),
+            (
+                !self.takes_zero_dates,
+                "NO_ZERO_IN_DATE,NO_ZERO_DATE,ERROR_FOR_DIVISION_BY_ZERO",
+            ),
+            (true, "NO_ENGINE_SUBSTITUTION"),
+        ];
+        Vec::from_iter(modes.iter().filter(|(is_on, _)| *is_on).map(|(_, name)| *name)).join(",")
+    }
+}
+
 /// Translates one [`Statement`] for a schema that is [for MySQL](Schema::for_mysql). `slots` has the type of
 /// the value in each of its slots.
 pub fn translate(text: &str, schema: &Schema, modes: Modes, slots: &[Option<Type>]) -> Result<Plan> {
+    translate_in(text, schema, modes, slots, None)
+}
+
+pub(crate) fn translate_in(
+    text: &str,
+    schema: &Schema,
+    modes: Modes,
+    slots: &[Option<Type>],
+    environment: Option<&Environment>,
+) -> Result<Plan> {
     let zone = Zone::default();
     let query = show::query(text, schema)?;
     let long = LongInsert::of(&crate::Mysql, text);
@@ -60,14 +96,14 @@ pub fn translate(text: &str, schema: &Schema, modes: Modes, slots: &[Option<Type
         .as_ref()
         .or(long.as_ref().map(|long| &long.text))
         .map_or(text, String::as_str);
-    let (plan, steps) = reader::read_in(&crate::Mysql, text, |reader| {
+    reader::read_in(&crate::Mysql, text, |reader| {
         let mut analyzer = Analyzer::new(schema, &zone, Destination::Statement, slots.to_vec());
         (analyzer.source, analyzer.modes) = (text, modes);
         analyzer.later_rows = long.as_ref().map_or(&[], |long| &long.rows);
+        analyzer.environment = environment;
         let steps = steps(reader, &mut analyzer, schema, &zone)?;
-        Ok((analyzer.finish(), steps))
-    })?;
-    Ok(statement::bind(plan, steps, schema))
+        Ok(statement::bind(analyzer, steps))
+    })
 }
 
 fn steps(
@@ -78,6 +114,11 @@ fn steps(
 ) -> Result<Vec<String>> {
     if reader.take_any(&["EXPLAIN", "DESCRIBE", "DESC"]).is_some() {
         let steps = rows(reader, analyzer)?;
+        if !analyzer.kept.is_empty() {
+            return Err(Error::unsupported(
+                "EXPLAIN of a statement that takes several steps",
+            ));
+        }
         let sql = &steps[steps.len() / 2];
         return Ok(statement::explain(sql, analyzer));
     }
@@ -107,10 +148,25 @@ fn rows(reader: &mut Reader, analyzer: &mut Analyzer<'_>) -> Result<Vec<String>>
         Statement::Query(query) => {
             analyzer.plan.tag = "SELECT";
             let mut rows = analyzer.query(query)?;
+            analyzer.plan.counts_found = query
+                .body
+                .as_select()
+                .and_then(|select| select.select_modifiers.as_ref())
+                .is_some_and(|modifiers| modifiers.sql_calc_found_rows);
+            let count = analyzer.plan.counts_found.then(|| {
+                let limit = std::mem::take(&mut rows.limit);
+                let count = format!(
+                    "{}SELECT count(*) FROM ({})",
+                    analyzer.catalog_clause(),
+                    rows.to_sql()
+                );
+                rows.limit = limit;
+                count
+            });
             if let Some(limit) = analyzer.modes.select_limit.filter(|_| rows.limit.is_empty()) {
                 rows.limit = crate::tree::sql!(" LIMIT {}", limit.to_string());
             }
-            Ok(vec![analyzer.result(rows)?])
+            Ok(count.into_iter().chain([analyzer.result(rows)?]).collect())
         }
         write => analyzer.mysql_write(write, None),
     }

@@ -1,6 +1,7 @@
 //! Splits what a client has sent into statements.
 
 use super::lexer::{Kind, Lexer, unquoted};
+use orion_sql_types::Value;
 use orion_sql_types::{Error, Result, state, text};
 
 /// The statements of one message.
@@ -17,12 +18,14 @@ pub struct Statement {
 }
 
 /// Where a value of a statement comes from.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq)]
 pub enum Slot {
     /// A `?`.
     Parameter,
     /// A variable in lower case, as `@name`, `@@name`, `@@global.name` or `database()`.
     Variable(String),
+    /// A literal that was taken out of the text.
+    Literal(Value),
 }
 
 /// The name of a variable as [`Slot::Variable`] has it.
@@ -56,6 +59,42 @@ fn check_hints(blank: &[u8]) -> Result<()> {
     }
 }
 
+/// Finds the end of a statement, which in CREATE TRIGGER comes after the semicolons of its body.
+#[derive(Default)]
+struct Blocks<'a> {
+    count: usize,
+    has_body: bool,
+    depth: usize,
+    previous: &'a [u8],
+}
+
+impl<'a> Blocks<'a> {
+    /// Returns whether this lexeme ends the statement.
+    fn follow(&mut self, lexeme: &'a [u8]) -> bool {
+        let previous = std::mem::replace(&mut self.previous, lexeme);
+        let is = |word: &[u8], words: &str| {
+            words
+                .split(' ')
+                .any(|own| own.as_bytes().eq_ignore_ascii_case(word))
+        };
+        self.count += usize::from(self.count > 0 || is(lexeme, "CREATE"));
+        self.has_body |= (2..10).contains(&self.count)
+            && is(lexeme, "TRIGGER PROCEDURE FUNCTION")
+            && !is(previous, "TABLE ( ,");
+        if self.has_body && previous != b"." {
+            // IF and REPEAT are functions too, unless they start a statement.
+            let starts = is(previous, "; : ROW BEGIN DO LOOP REPEAT THEN ELSE");
+            if !is(previous, "END")
+                && (is(lexeme, "BEGIN CASE LOOP WHILE") || (starts && is(lexeme, "IF REPEAT")))
+            {
+                self.depth += 1;
+            }
+            self.depth = self.depth.saturating_sub(usize::from(is(lexeme, "END")));
+        }
+        lexeme == b";" && self.depth == 0
+    }
+}
+
 impl<'a> Script<'a> {
     /// Starts at the first statement.
     pub fn new(bytes: &'a [u8]) -> Script<'a> {
@@ -76,13 +115,13 @@ impl<'a> Script<'a> {
     pub fn take(&mut self) -> Result<Statement> {
         let bytes = std::mem::take(&mut self.0);
         let (mut text, mut slots, mut copied, mut end) = (Vec::new(), Vec::new(), 0, bytes.len());
-        let mut blank_start = 0;
+        let (mut blank_start, mut blocks) = (0, Blocks::default());
         for (kind, at) in Lexer::new(bytes) {
             check_hints(&bytes[std::mem::replace(&mut blank_start, at.end)..at.start])?;
             orion_heap::checkpoint(16);
             let lexeme = &bytes[at.clone()];
             match kind {
-                Kind::Symbol if lexeme == b";" => {
+                _ if blocks.follow(lexeme) => {
                     (end, self.0) = (at.start, &bytes[at.end..]);
                     break;
                 }
@@ -101,5 +140,59 @@ impl<'a> Script<'a> {
             Error::new(state::CHARACTER_NOT_IN_REPERTOIRE, message)
         })?;
         Ok(Statement { text, slots })
+    }
+}
+
+impl Statement {
+    /// The name for which it searches the list of databases, if that is all it does. `parameter` is its first one.
+    pub fn asked_database(&self, parameter: Option<&Value>) -> Option<String> {
+        let mut words =
+            Lexer::new(self.text.as_bytes()).map(|(kind, at)| (kind, self.text[at].trim_matches('`')));
+        let form = match words.next()?.1 {
+            first if first.eq_ignore_ascii_case("SHOW") => "DATABASES LIKE",
+            first if first.eq_ignore_ascii_case("SELECT") && self.text.len() < 1 << 10 => {
+                words.find(|(_, word)| word.eq_ignore_ascii_case("FROM"))?;
+                "information_schema . schemata WHERE schema_name ="
+            }
+            _ => return None,
+        };
+        form.split(' ')
+            .all(|own| {
+                words
+                    .next()
+                    .is_some_and(|(_, word)| word.eq_ignore_ascii_case(own))
+            })
+            .then_some(())?;
+        let name = match (words.next()?, parameter) {
+            ((Kind::Text, text), _) => String::from_utf8(unquoted(text.as_bytes()))
+                .ok()?
+                .replace("\\_", "_"),
+            ((Kind::Mark, _), Some(Value::Text(name))) => name.clone(),
+            _ => return None,
+        };
+        let is_all = words
+            .next()
+            .is_none_or(|(_, word)| word.eq_ignore_ascii_case("LIMIT"));
+        (is_all && !name.is_empty() && !name.contains('%') && name != "information_schema").then_some(name)
+    }
+
+    /// The same statement with a slot for each of its [plain literals](crate::literals), if it has any.
+    pub fn lifted(&self) -> Option<Statement> {
+        let lexemes = Lexer::new(self.text.as_bytes()).map(|(_, at)| at);
+        let (text, literals) =
+            crate::literals::lift(&self.text, lexemes.filter(|_| self.slots.is_empty()), &|_| {
+                "?".to_owned()
+            })?;
+        let slot = |literal: &str| match literal.parse() {
+            Ok(integer) => Some(Slot::Literal(Value::Integer(integer))),
+            Err(_) => String::from_utf8(unquoted(literal.as_bytes()))
+                .ok()
+                .filter(|text| !text.contains('\0'))
+                .map(|text| Slot::Literal(Value::Text(text))),
+        };
+        Some(Statement {
+            text,
+            slots: literals.into_iter().map(slot).collect::<Option<_>>()?,
+        })
     }
 }

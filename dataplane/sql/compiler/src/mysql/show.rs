@@ -9,7 +9,7 @@ use orion_sql_types::{Error, Result};
 
 /// The words after SHOW, the relation, and each column of the result with its source. `{}` is the database.
 #[rustfmt::skip]
-const SHOWS: [(&str, &str, &str); 17] = [
+const SHOWS: [(&str, &str, &str); 18] = [
     ("DATABASES,SCHEMAS", "SCHEMATA", "Database=SCHEMA_NAME"),
     ("TABLES", "TABLES", "Tables_in_{}=TABLE_NAME"),
     ("FULL TABLES", "TABLES", "Tables_in_{}=TABLE_NAME,Table_type"),
@@ -30,7 +30,11 @@ const SHOWS: [(&str, &str, &str); 17] = [
         Default collation=DEFAULT_COLLATE_NAME,Maxlen"),
     ("ENGINES,STORAGE ENGINES", "ENGINES", "Engine,Support,Comment,Transactions,XA,Savepoints"),
     ("STATUS,SESSION STATUS,GLOBAL STATUS", "_STATUS", "Variable_name,Value"),
-    ("TRIGGERS", "TRIGGERS", "Table=EVENT_OBJECT_TABLE,Trigger=TRIGGER_NAME,Statement=ACTION_STATEMENT"),
+    ("TRIGGERS", "TRIGGERS", "Trigger=TRIGGER_NAME,Event=EVENT_MANIPULATION,Table=EVENT_OBJECT_TABLE,\
+        Statement=ACTION_STATEMENT,Timing=ACTION_TIMING,Created,sql_mode,Definer,character_set_client,collation_connection,\
+        Database Collation=DATABASE_COLLATION"),
+    ("CREATE TRIGGER", "TRIGGERS", "Trigger=TRIGGER_NAME,sql_mode,SQL Original Statement=_DEFINITION,character_set_client,\
+        collation_connection,Database Collation=DATABASE_COLLATION,Created"),
     ("PROCEDURE STATUS", "ROUTINES", "Name=ROUTINE_NAME,Db=ROUTINE_SCHEMA,Type=ROUTINE_TYPE"),
     ("FUNCTION STATUS", "ROUTINES", "Name=ROUTINE_NAME,Db=ROUTINE_SCHEMA,Type=ROUTINE_TYPE"),
     ("EVENTS", "EVENTS", "Name=EVENT_NAME,Db=EVENT_SCHEMA"),
@@ -88,6 +92,12 @@ fn show(reader: &mut Reader, schema: &Schema) -> Result<String> {
         schema.name_of(&[database, String::new()])?;
     }
     let mut own = String::new();
+    if kind.0 == "CREATE TRIGGER" {
+        own = format!(
+            "WHERE TRIGGER_NAME = {}",
+            string(&schema.name_of(&reader.path()?)?)
+        );
+    }
     if !path.is_empty() {
         let table = schema.table(&path)?;
         own = format!("WHERE TABLE_NAME = {} COLLATE utf8mb4_bin", string(&table.name));
@@ -107,7 +117,14 @@ fn show(reader: &mut Reader, schema: &Schema) -> Result<String> {
             .iter()
             .map(|(name, source)| format!("`{source}` AS {}", quoted(name))),
     );
-    let filter = filter(reader, &columns[0].0)?;
+    let filter = filter(
+        reader,
+        if relation == "TRIGGERS" {
+            "Table"
+        } else {
+            &columns[0].0
+        },
+    )?;
     Ok(format!(
         "SELECT * FROM (SELECT {items} FROM information_schema.{relation} {own}) AS shown {filter}"
     ))

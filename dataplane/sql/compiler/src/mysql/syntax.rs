@@ -108,6 +108,7 @@ pub(crate) fn tokens(source: &str, count_max: usize) -> Result<Vec<TokenWithSpan
                 "&&" => Token::make_keyword("AND"),
                 "||" => Token::make_keyword("OR"),
                 ":=" => Token::Assignment,
+                ":" => Token::Colon,
                 _ => SYMBOLS
                     .iter()
                     .find(|it| it.0 == lexeme)

@@ -1,5 +1,6 @@
 //! Calls of functions and operators.
 
+use super::extensions;
 use crate::Argument;
 use crate::analyze::aggregate::Decoration;
 use crate::analyze::overload::{self, Choice, Kind};
@@ -36,8 +37,15 @@ const JSON_FUNCTIONS: [&str; 10] = [
 pub(crate) fn function_name(name: &ObjectName) -> Result<String> {
     match &parts_of(name)[..] {
         [name] => Ok(name.clone()),
-        [schema, name] if schema == "pg_catalog" || schema == "information_schema" => Ok(name.clone()),
-        _ => Err(unsupported("the function", name)),
+        [schema, name]
+            if schema == "pg_catalog" || schema == "information_schema" || extensions::has_function(name) =>
+        {
+            Ok(name.clone())
+        }
+        path => Err(Error::new(
+            state::UNDEFINED_FUNCTION,
+            format_args!("function {} does not exist", path.join(".")),
+        )),
     }
 }
 
@@ -51,7 +59,16 @@ pub(crate) fn plain_arguments(arguments: &[FunctionArg]) -> Result<Vec<&Expr>> {
 
 impl Analyzer<'_> {
     pub(crate) fn function(&mut self, function: &Function) -> Result<Typed> {
+        if let FunctionArguments::List(list) = &function.args
+            && function.over.is_none()
+            && let Some((routine, arguments)) = self.choose_routine(&function.name, &list.args)?
+        {
+            return self.call_routine(routine, &arguments);
+        }
         let name = function_name(&function.name)?;
+        if extensions::has_function(&name) {
+            self.note_name(&function.name, "");
+        }
         let is_private = name.starts_with('_') && !name.starts_with("_pg_") && self.expansion.is_none();
         if is_private
             || !function.within_group.is_empty()
@@ -86,11 +103,17 @@ impl Analyzer<'_> {
         if name == "row" {
             return self.row(plain_arguments(&list.args)?.into_iter());
         }
+        if let Ok(plain) = plain_arguments(&list.args)
+            && let Some(value) = self.sequence_call(&name, &plain)?
+        {
+            return Ok(value);
+        }
         let sets = self.scope().sets.len();
         let mut arguments = self.arguments(&name, &list.args)?;
         match (&*name, arguments.len()) {
             _ if kind == Some(Kind::Rows) && self.scope().sets.len() == sets => {
-                self.set_in_result(&name, arguments)
+                let arrays = self.arrays(&name, arguments)?;
+                self.set_in_result(&name, arrays)
             }
             ("coalesce", 1..) => {
                 let values = self.unify(arguments, "COALESCE")?;
@@ -103,6 +126,46 @@ impl Analyzer<'_> {
             ("nullif", 2) => self.null_if(arguments.remove(0), arguments.remove(0)),
             ("greatest", 1..) => self.extreme("max", arguments),
             ("least", 1..) => self.extreme("min", arguments),
+            ("pg_notify", 2) => {
+                let texts = arguments
+                    .into_iter()
+                    .map(|value| self.coerce(value, Base::Text.ty(), Context::Implicit))
+                    .collect::<Result<Vec<_>>>()?;
+                Ok(Typed::new(
+                    self.procedure(crate::routine::WRITE, "notify", texts),
+                    Base::Void.ty(),
+                ))
+            }
+            ("enum_range" | "enum_first" | "enum_last", 1) if arguments[0].ty.is(Base::Enum) => {
+                let ty = arguments[0].ty;
+                let array = Typed::new(
+                    self.procedure(crate::routine::PURE, "range", [ty.modifier]),
+                    Type {
+                        shape: orion_sql_types::Shape::Array,
+                        ..ty
+                    },
+                );
+                let body = match name.as_str() {
+                    "enum_range" => "$1",
+                    "enum_first" => "($1)[1]",
+                    _ => "($1)[cardinality($1)]",
+                };
+                self.expand(
+                    body,
+                    Expansion {
+                        arguments: vec![array],
+                        decoration: None,
+                    },
+                )
+            }
+            ("num_nonnulls" | "num_nulls", 1..) => {
+                let test = if name == "num_nulls" { "IS" } else { "IS NOT" };
+                let tests = arguments.iter().map(|value| sql!("({} {} NULL)", value, test));
+                Ok(Typed::new(
+                    sql!("({})", Sql::joined(" + ", tests)),
+                    Base::Int4.ty(),
+                ))
+            }
             ("pg_typeof", 1) => Ok(Typed {
                 ty: Base::Regtype.ty(),
                 ..Typed::integer(arguments[0].ty.oid().into())
@@ -224,6 +287,9 @@ impl Analyzer<'_> {
                 ("element", _) => self.element_sql(&arguments[0]),
                 ("collated", _) => arguments[0].collated(),
                 ("all", _) => list(arguments.iter().map(|argument| &argument.sql)),
+                ("path", _) => {
+                    crate::sql::string(&serde_json::json!(self.schema.search_path()).to_string()).sql()
+                }
                 ("now", _) => self.argument(Argument::TransactionTime)?,
                 ("statement", _) => self.argument(Argument::StatementTime)?,
                 _ => self.argument(Argument::Session)?,
@@ -248,14 +314,13 @@ impl Analyzer<'_> {
     }
 
     /// A set-returning function in the result list. The query is joined with the rows of all of them.
-    fn set_in_result(&mut self, name: &str, arguments: Vec<Typed>) -> Result<Typed> {
+    pub(crate) fn set_in_result(&mut self, name: &str, mut fields: Vec<Field>) -> Result<Typed> {
         if !self.scope().allows_windows {
             return Err(Error::new(
                 state::FEATURE_NOT_SUPPORTED,
                 format_args!("set-returning function {name}() is not allowed here"),
             ));
         }
-        let mut fields = self.arrays(name, arguments)?;
         for field in &mut fields {
             let sets = &mut self.scope().sets;
             let index = sets

@@ -1,12 +1,15 @@
 //! Converts an expression to another type, and finds the type that several have in common.
 
+use crate::analyze::Destination;
 use crate::analyze::{Analyzer, Origin, Typed};
+use crate::routine::{PURE, procedure};
 use crate::schema::Column;
 use crate::sql::literal;
 use crate::tree::Node;
 use crate::tree::unless;
 use crate::tree::{Part, Sql, sql};
 use orion_sql_types::cast::{self, Context};
+use orion_sql_types::functions;
 use orion_sql_types::{Base, Error, Result, Shape, Type, Value, array, raw, state, text};
 
 fn is_named_oid(ty: Type) -> bool {
@@ -39,9 +42,22 @@ impl Analyzer<'_> {
     /// Calls a function of `orion-sql-types` whose arguments have their types already.
     pub(crate) fn runtime(&mut self, name: &str, arguments: &[Typed], result: Type) -> Typed {
         let types = || arguments.iter().map(|argument| argument.ty).chain([result]);
-        arguments
-            .iter()
-            .for_each(|argument| self.note_format(argument.ty, result));
+        arguments.iter().for_each(|argument| {
+            self.note_format(
+                argument.ty,
+                result,
+                name.starts_with("concat") || name.contains("json") || name == "format",
+            )
+        });
+        if self.is_recent.is_some()
+            && (types().any(Type::is_recent)
+                || functions::is_recent(
+                    name,
+                    &Vec::from_iter(arguments.iter().map(|argument| argument.ty)),
+                ))
+        {
+            self.note_recent();
+        }
         let mut call = types().fold(name.to_owned(), |call, ty| format!("{call} {ty}"));
         if types().any(|ty| ty.base == Base::Timestamptz) {
             self.uses_zone = true;
@@ -52,14 +68,23 @@ impl Analyzer<'_> {
         Typed::new(crate::tree::call(&call, arguments), result)
     }
 
-    fn note_format(&mut self, from: Type, to: Type) {
+    fn note_format(&mut self, from: Type, to: Type, is_cast: bool) {
         let is_text = to.base.is_string() || matches!(to.base, Base::Json | Base::Jsonb);
+        self.plan.formats_bytes |= from.base == Base::Bytea && is_text && is_cast;
         self.plan.formats_intervals |= from.base == Base::Interval && is_text;
     }
 
     pub(crate) fn parameter(&self, index: usize) -> Typed {
         let sql = Sql::of(Node::Parameter(index));
         match self.parameters[index] {
+            Some(ty) if ty.base == Base::Enum => Typed::new(
+                procedure(
+                    PURE,
+                    if ty.is_array() { "labels" } else { "label" },
+                    [ty.modifier.sql(), sql],
+                ),
+                ty,
+            ),
             Some(ty) => Typed {
                 stored: ty.is(Base::Numeric).then(|| nearest(&sql)),
                 ..Typed::new(sql, ty)
@@ -90,7 +115,10 @@ impl Analyzer<'_> {
             );
         }
         if cast::context(from, to).is_none_or(|needed| needed > context) {
-            let (from, to) = (from.plain().sql_name(), to.plain().sql_name());
+            let (from, to) = (
+                self.schema.type_name(from.plain()),
+                self.schema.type_name(to.plain()),
+            );
             let advice = if context == Context::Explicit {
                 ""
             } else {
@@ -100,6 +128,17 @@ impl Analyzer<'_> {
                 state::CANNOT_COERCE,
                 format_args!("cannot cast type {from} to {to}{advice}"),
             ));
+        }
+        if to.base == Base::Enum && from.base != Base::Enum {
+            let texts = self.coerce(
+                value,
+                Type {
+                    shape: to.shape,
+                    ..Base::Text.ty()
+                },
+                Context::Explicit,
+            )?;
+            return self.labelled(texts, to);
         }
         if is_named_oid(to) && from.scalar().is_some_and(|base| base.is_string()) {
             return self.named_oid(value, to);
@@ -112,7 +151,7 @@ impl Analyzer<'_> {
             return Err(Error::unsupported(format_args!("a cast from {from}")));
         }
         self.uses_zone |= (from.base == Base::Timestamptz) != (to.base == Base::Timestamptz);
-        self.note_format(from, to);
+        self.note_format(from, to, true);
         if cast::keeps_form(from, to, self.zone) {
             // The subscripts of a vector still start at 0.
             let ty = if from.shape == Shape::Vector && from.base == to.base {
@@ -165,6 +204,16 @@ impl Analyzer<'_> {
                 self.parameters[index].get_or_insert(ty);
                 self.parameter(index)
             }
+            Origin::Constant(Value::Text(text)) if ty.base == Base::Enum => {
+                self.labelled(Typed::constant(text::input(&text, ty, self.zone)?, ty), ty)?
+            }
+            Origin::Constant(Value::Text(text))
+                if ty.base.is_temporal()
+                    && !ty.is_array()
+                    && let Some(time) = self.named_time(&text)? =>
+            {
+                self.coerce(time, ty, Context::Explicit)?
+            }
             Origin::Constant(Value::Text(text)) => {
                 self.uses_zone |= ty.base == Base::Timestamptz;
                 Typed::constant(text::input(&text, ty, self.zone)?, ty)
@@ -173,10 +222,96 @@ impl Analyzer<'_> {
         })
     }
 
+    /// The time that `now`, `today` and the like stand for.
+    fn named_time(&mut self, text: &str) -> Result<Option<Typed>> {
+        let body = match text.trim().to_ascii_lowercase().as_str() {
+            // PostgreSQL would store the time of the definition.
+            _ if self.destination == Destination::Schema => return Ok(None),
+            "now" => "now()",
+            "today" => "current_date::timestamp",
+            "tomorrow" => "(current_date + 1)::timestamp",
+            "yesterday" => "(current_date - 1)::timestamp",
+            _ => return Ok(None),
+        };
+        self.expand(
+            body,
+            super::call::Expansion {
+                arguments: Vec::new(),
+                decoration: None,
+            },
+        )
+        .map(Some)
+    }
+
+    /// Checks that a text, or each of an array, is a label of an `enum`.
+    fn labelled(&mut self, texts: Typed, ty: Type) -> Result<Typed> {
+        self.note_recent();
+        let Some(constant) = texts.value() else {
+            let sql = procedure(
+                PURE,
+                if ty.is_array() { "labels" } else { "label" },
+                [ty.modifier.sql(), texts.sql],
+            );
+            return Ok(Typed {
+                is_never_null: texts.is_never_null,
+                ..Typed::new(sql, ty)
+            });
+        };
+        let labels = match ty.is_array() && *constant != Value::Null {
+            true => array::read(raw(constant), ty)?.collect::<Result<_>>()?,
+            false => vec![constant.clone()],
+        };
+        for label in labels {
+            if let Value::Text(label) = label {
+                self.schema.rank(ty.modifier.cast_unsigned(), &label)?;
+            }
+        }
+        Ok(Typed { ty, ..texts })
+    }
+
+    /// The value of an `enum` at a place in its order.
+    pub(crate) fn of_rank(&mut self, rank: Sql, ty: Type) -> Typed {
+        Typed::new(self.procedure(PURE, "at", [ty.modifier.sql(), rank]), ty)
+    }
+
+    /// Applies the constraints of a domain.
+    pub(crate) fn within_domain(&mut self, value: Typed, domain: Option<u32>) -> Result<Typed> {
+        let Some(domain) = self
+            .schema
+            .domain(domain)
+            .filter(|domain| domain.is_required || !domain.checks.is_empty())
+        else {
+            return Ok(value);
+        };
+        let value = crate::analyze::expr::repeatable(value, "a domain's check")?;
+        let mut sql = value.sql.clone();
+        for (name, source) in domain.checks.iter().rev() {
+            let holds = self.apart_expr(source, Some(value.clone()))?;
+            let message = format!(
+                "value for domain {} violates check constraint \"{name}\"",
+                domain.name
+            );
+            sql = unless(sql!("NOT {}", holds), state::CHECK_VIOLATION, &message, sql);
+        }
+        if domain.is_required {
+            sql = unless(
+                sql!("{} IS NULL", value),
+                state::NOT_NULL_VIOLATION,
+                &format!("domain {} does not allow null values", domain.name),
+                sql,
+            );
+        }
+        Ok(Typed {
+            is_never_null: value.is_never_null,
+            ..Typed::new(sql, value.ty)
+        })
+    }
+
     /// Looks up a name such as that of a table, which must exist.
     fn named_oid(&mut self, name: Typed, to: Type) -> Result<Typed> {
         let (state, what) = match to.base {
             Base::Regclass => (state::UNDEFINED_TABLE, "relation"),
+            Base::Regproc | Base::Regprocedure => (state::UNDEFINED_FUNCTION, "function"),
             _ => (state::UNDEFINED_OBJECT, "object"),
         };
         let message = match name.value() {
@@ -235,11 +370,16 @@ impl Analyzer<'_> {
     pub(crate) fn postgres_assign(&mut self, value: Typed, column: &Column) -> Result<Sql> {
         let ty = column.ty;
         if cast::context(value.ty, ty).is_none_or(|context| context == Context::Explicit) {
-            let (name, ty, given) = (&column.name, ty.plain().sql_name(), value.ty.plain().sql_name());
+            let (name, ty, given) = (
+                &column.name,
+                self.schema.type_name(ty.plain()),
+                self.schema.type_name(value.ty.plain()),
+            );
             let message = format_args!("column \"{name}\" is of type {ty} but expression is of type {given}");
             return Err(Error::new(state::DATATYPE_MISMATCH, message));
         }
         let value = self.coerce(value, ty, Context::Assignment)?;
+        let value = self.within_domain(value, column.extras.domain)?;
         Ok(match value.value() {
             _ if !ty.is(Base::Numeric) => value.sql,
             Some(Value::Null) => value.sql,

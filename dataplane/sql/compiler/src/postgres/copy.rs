@@ -77,7 +77,15 @@ pub(crate) fn translate(
                 names(&columns)
             );
             // The client should learn of a mistake before it sends the data.
-            crate::translate(&text, schema, &orion_sql_types::Zone::default(), &[])?;
+            if crate::translate(&text, schema, &orion_sql_types::Zone::default(), &[])?
+                .steps
+                .len()
+                > 1
+            {
+                return Err(Error::unsupported(
+                    "COPY into a table that has a trigger for statements",
+                ));
+            }
             insert = Some(text);
         } else {
             let rows = reader::read(&format!("SELECT {} FROM {name}", names(&columns)), |it| {

@@ -3,6 +3,7 @@
 use crate::analyze::expr::trim_name;
 use crate::reader::{name_of, parts_of, type_of};
 use sqlparser::ast::{AccessExpr, Expr, SelectItem, SetExpr};
+use sqlparser::ast::{ArrayElemTypeDef, DataType};
 
 pub(crate) fn label(expr: &Expr) -> String {
     strong(expr)
@@ -48,11 +49,20 @@ fn strong(expr: &Expr) -> Option<String> {
 fn weak(expr: &Expr) -> Option<String> {
     match expr {
         Expr::Nested(inner) | Expr::Collate { expr: inner, .. } => weak(inner),
-        Expr::Cast { data_type, .. } => Some(type_of(data_type).ok()?.element().catalog_name()),
-        Expr::TypedString(typed) => Some(type_of(&typed.data_type).ok()?.element().catalog_name()),
+        Expr::Cast { data_type, .. } => type_label(data_type),
+        Expr::TypedString(typed) => type_label(&typed.data_type),
         Expr::Interval(_) => Some("interval".to_owned()),
         Expr::CompoundFieldAccess { root, .. } => weak(root),
         Expr::Case { .. } => Some("case".to_owned()),
+        _ => None,
+    }
+}
+
+fn type_label(data_type: &DataType) -> Option<String> {
+    match (type_of(data_type), data_type) {
+        (Ok(ty), _) => Some(ty.element().catalog_name()),
+        (_, DataType::Custom(name, _)) => parts_of(name).pop(),
+        (_, DataType::Array(ArrayElemTypeDef::SquareBracket(element, _))) => type_label(element),
         _ => None,
     }
 }

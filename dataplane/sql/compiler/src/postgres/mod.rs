@@ -4,6 +4,8 @@ pub(crate) mod call;
 pub(crate) mod catalog;
 pub(crate) mod coerce;
 pub(crate) mod copy;
+pub(crate) mod define;
+pub(crate) mod extensions;
 pub(crate) mod labels;
 pub(crate) mod session;
 mod syntax;
@@ -12,8 +14,12 @@ use crate::analyze::aggregate::Decoration;
 use crate::analyze::{Analyzer, Field, Typed};
 use crate::define::Handler;
 use crate::dialect::{Dialect, Item, Lexemes, Rules};
+use crate::reader::Reader;
+use crate::routine::WRITE;
 use crate::schema::{Column, Index, Schema, Table};
+use crate::sql::string;
 use crate::tree::{Sql, required, sql};
+use orion_sql_types::cast;
 use orion_sql_types::cast::Context;
 use orion_sql_types::{Error, Result, Type, state};
 use sqlparser::ast::Expr;
@@ -34,7 +40,6 @@ impl Dialect for Postgres {
             joins_from_left: false,
             has_table_functions: true,
             types_literals: false,
-            prefers_variables: false,
         }
     }
 
@@ -98,10 +103,7 @@ impl Dialect for Postgres {
     }
 
     fn item(&self, analyzer: &mut Analyzer<'_>, item: Item<'_>, items: &mut Vec<Field>) -> Result<Field> {
-        let call = match item.has_no_tables {
-            true => analyzer.session_call(item.expr, items)?,
-            false => None,
-        };
+        let call = analyzer.session_call(&item, items, session::signature)?;
         let value = call.map_or_else(|| analyzer.expr(item.expr), Ok)?;
         Ok(Field::new(
             item.alias.unwrap_or_else(|| labels::label(item.expr)),
@@ -113,6 +115,22 @@ impl Dialect for Postgres {
         analyzer.postgres_assign(value, column)
     }
 
+    fn variable_type(&self, schema: &Schema, reader: &mut Reader) -> Result<Type> {
+        Ok(reader.ty(schema)?.0)
+    }
+
+    fn for_variable(&self, analyzer: &mut Analyzer<'_>, mut value: Typed, ty: Type) -> Result<Typed> {
+        if cast::context(value.ty, ty).is_some_and(|context| context <= Context::Assignment) {
+            return analyzer.coerce(value, ty, Context::Assignment);
+        }
+        if !value.ty.base.is_string() {
+            value = analyzer
+                .call("concat", vec![value.clone()])
+                .map(|text| Typed::new(sql!("iif({} IS NULL, NULL, {})", value, text), text.ty))?;
+        }
+        analyzer.coerce(value, ty, Context::Explicit)
+    }
+
     fn number(
         &self,
         analyzer: &mut Analyzer<'_>,
@@ -120,12 +138,23 @@ impl Dialect for Postgres {
         table: &Table,
         column: &Column,
     ) -> Result<Sql> {
+        let has_trigger = analyzer.schema.has_row_trigger(table, "INSERT");
         let Some(value) = value else {
+            let sequence = analyzer.schema.sequence_name(table).unwrap_or_default();
+            // A trigger sees the number, which SQLite would choose only later.
+            if has_trigger && table.has_sequence() {
+                return Ok(analyzer.procedure(
+                    WRITE,
+                    "nextval",
+                    [string(&analyzer.schema.full_path(&sequence))],
+                ));
+            }
+            analyzer.plan.numbered = Some(sequence).filter(|_| table.has_sequence());
             return Ok(sql!("NULL"));
         };
         let is_never_null = value.is_never_null;
         let sql = analyzer.assign(value, column)?;
-        Ok(if is_never_null {
+        Ok(if is_never_null || has_trigger {
             sql
         } else {
             required(&table.name, &column.name, sql)
@@ -149,7 +178,7 @@ impl Dialect for Postgres {
     }
 
     fn handlers(&self) -> &'static [(&'static str, Handler)] {
-        &crate::define::HANDLERS
+        define::HANDLERS
     }
 
     fn key_name<'k>(&self, schema: &Schema, key: &'k Index) -> &'k str {

@@ -3,6 +3,7 @@
 use crate::grammar::{self, as_in};
 use crate::reader::{syntax, too_complex};
 use orion_sql_types::Result;
+use sqlparser::ast::Expr;
 use sqlparser::dialect::{BindPlaceholderStyle, Dialect, PostgreSqlDialect, Precedence};
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
@@ -106,5 +107,38 @@ impl Dialect for Syntax {
         supports_string_literal_table_alias(is_explicit: bool) -> bool;
         get_next_precedence(parser: &Parser) -> Option<std::result::Result<u8, ParserError>>;
         prec_value(precedence: Precedence) -> u8;
+    }
+
+    /// The parser takes `((SELECT …) UNION …)` for an expression in parentheses.
+    fn parse_prefix(&self, parser: &mut Parser) -> Option<std::result::Result<Expr, ParserError>> {
+        let start = parser.index();
+        let mut tokens = (start..)
+            .map(|index| &parser.token_at(index).token)
+            .filter(|token| !matches!(token, Token::Whitespace(_)));
+        (tokens.next()? == &Token::LParen && tokens.next()? == &Token::LParen).then_some(())?;
+        let mut depth = 1;
+        while depth > 0 {
+            orion_heap::checkpoint(4);
+            depth += match tokens.next()? {
+                Token::LParen => 1,
+                Token::RParen => -1,
+                Token::EOF => return None,
+                _ => 0,
+            };
+        }
+        let Token::Word(word) = tokens.next()? else {
+            return None;
+        };
+        matches!(
+            word.keyword,
+            Keyword::UNION | Keyword::INTERSECT | Keyword::EXCEPT | Keyword::LIMIT | Keyword::ORDER
+        )
+        .then_some(())?;
+        parser.advance_token();
+        Some(
+            parser
+                .parse_query()
+                .and_then(|query| parser.expect_token(&Token::RParen).map(|_| Expr::Subquery(query))),
+        )
     }
 }

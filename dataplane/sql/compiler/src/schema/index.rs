@@ -2,6 +2,8 @@
 
 use super::tokens::{Token, items, note, span, tokens};
 use crate::sql::{list, quoted};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Index {
@@ -12,6 +14,24 @@ pub(crate) struct Index {
     pub is_unique: bool,
     pub parts: Vec<Part>,
     pub predicate: Option<Part>,
+    pub options: Options,
+}
+
+/// What a definition declares without changing any result. A note has it as JSON.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Options {
+    /// Empty for a B-tree.
+    pub method: String,
+    pub included: Vec<String>,
+    /// What follows the parts, by their positions: an operator class, or in MySQL's dialect the length of a prefix.
+    pub classes: BTreeMap<usize, String>,
+    /// The positions of the parts whose NULLs are at the unusual end.
+    pub reversed_nulls: Vec<usize>,
+    /// The parameters of storage, or in MySQL's dialect the comment.
+    pub remark: String,
+    /// Whether SQLite's index has no entries, because no query could use them.
+    pub is_empty: bool,
 }
 
 /// What PostgreSQL would call an index. SQLite can add and drop an index, but not a constraint.
@@ -92,6 +112,10 @@ impl Index {
             .find(|token| token.is_group())
             .map(Token::inner)
             .unwrap_or_default();
+        let group = outer.iter().find(|token| token.is_group());
+        let options: Options = group
+            .and_then(|group| serde_json::from_str(group.note.as_ref()?).ok())
+            .unwrap_or_default();
         Index {
             name: name.to_owned(),
             table: table.to_owned(),
@@ -102,7 +126,8 @@ impl Index {
                 .map_or(Role::Index, |it| it.0),
             is_unique: outer.get(1).is_some_and(|token| token.is("UNIQUE")),
             parts: items(&parts).map(Part::parse).collect(),
-            predicate,
+            predicate: predicate.filter(|_| !options.is_empty),
+            options,
         }
     }
 
@@ -120,7 +145,7 @@ impl Index {
 
     pub fn to_sql(&self) -> String {
         format!(
-            "CREATE {}INDEX {} {}ON {} ({}){}",
+            "CREATE {}INDEX {} {}ON {} {}({}){}{}",
             if self.is_unique { "UNIQUE " } else { "" },
             quoted(&self.name),
             ROLES
@@ -129,11 +154,17 @@ impl Index {
                 .map(|it| note(it.1) + " ")
                 .unwrap_or_default(),
             quoted(&self.table),
+            if self.options == Options::default() {
+                String::new()
+            } else {
+                super::definitions::noted(&self.options) + " "
+            },
             list(self.parts.iter().map(Part::to_sql)),
             self.predicate
                 .as_ref()
                 .map(|it| format!(" WHERE {}", it.to_sql()))
                 .unwrap_or_default(),
+            if self.options.is_empty { " WHERE 0" } else { "" }
         )
     }
 

@@ -3,18 +3,24 @@
 //! SQLite has no schemas in PostgreSQL's sense. The table `t` of the schema `s` is SQLite's table `s.t`, and
 //! the empty view `s.` records that the schema exists. The tables of `public` have no prefix.
 
+pub(crate) mod definitions;
 mod index;
+mod lookup;
 mod table;
 pub(crate) mod tokens;
 
-pub(crate) use index::{Index, Part, Role};
+pub(crate) use index::{Index, Options, Part, Role};
 pub(crate) use table::{ACTIONS, Clause, Column, Extras, Numbering, PRIVATE, Rule, Table};
 
+pub use lookup::Counter;
+
 use crate::Dialect;
+use definitions::{Definition, Trigger, from_note};
 use orion_sql_types::text::NAME_BYTES_MAX;
 use orion_sql_types::{Base, Error, Fingerprint, Result, state};
 use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock};
+use std::ops::{Deref, DerefMut};
+use std::sync::{Arc, Mutex, PoisonError};
 
 pub(crate) const PUBLIC: &str = "public";
 
@@ -48,23 +54,60 @@ impl Object {
 
     /// Whether its definition does not show its columns, so that SQLite must be asked for them.
     pub fn needs_columns(&self) -> bool {
-        self.is_virtual() || (self.kind == "view" && !Table::parse_view("", &self.sql, Vec::new()).is_own())
+        self.is_virtual()
+            || (self.kind == "view"
+                && !orion_lexer::names::is_internal(&self.name)
+                && !Table::parse_view("", &self.sql, Vec::new()).is_own())
     }
 }
 
-/// The definitions in a database at one time.
+/// The definitions in a database at one time, as a connection sees them.
 #[derive(Clone, Debug)]
 pub struct Schema {
+    stored: Arc<Stored>,
+    /// The schemas of the search path, unless that is only `public`.
+    path: Path,
+    /// The same definitions without that path.
+    plain: Option<Box<Schema>>,
+}
+
+type Path = Option<Arc<[String]>>;
+
+/// The rows of the catalog's relations.
+type Catalog = Arc<[Arc<str>]>;
+
+impl Deref for Schema {
+    type Target = Stored;
+
+    fn deref(&self) -> &Stored {
+        &self.stored
+    }
+}
+
+impl DerefMut for Schema {
+    fn deref_mut(&mut self) -> &mut Stored {
+        Arc::make_mut(&mut self.stored)
+    }
+}
+
+/// What all connections see alike.
+#[derive(Clone, Debug)]
+pub struct Stored {
     fingerprint: Fingerprint,
     size: usize,
     /// By their names in lower case, as SQLite compares them.
     pub(crate) tables: BTreeMap<String, Table>,
     pub(crate) indexes: Vec<Index>,
-    /// The table and the definition of each trigger.
+    /// The table and the definition of each trigger in SQLite's dialect.
     pub(crate) triggers: Vec<(String, String)>,
     /// The schemas other than `public`, with their oids.
     pub(crate) namespaces: BTreeMap<String, u32>,
-    pub(crate) catalog: OnceLock<Vec<Arc<str>>>,
+    pub(crate) own_triggers: Vec<Trigger>,
+    /// By the names of their views.
+    pub(crate) definitions: BTreeMap<String, Definition>,
+    has_sequences: bool,
+    /// For the two search paths that have last asked.
+    catalogs: Arc<Mutex<Vec<(Path, Catalog)>>>,
     /// The name of the database, if the schema is for MySQL's dialect.
     database: Option<String>,
 }
@@ -87,16 +130,32 @@ impl Schema {
 
     /// Reads the objects of the main schema, followed by those of the temporary one.
     pub fn new(objects: &[Object]) -> Schema {
-        let mut schema = Schema {
+        let stored = Stored {
             fingerprint: Fingerprint::of(objects.iter().map(|object| object.sql.as_str())),
             size: objects.iter().map(|object| 1024 + 16 * object.sql.len()).sum(),
             tables: BTreeMap::new(),
             indexes: Vec::new(),
             triggers: Vec::new(),
             namespaces: BTreeMap::new(),
-            catalog: OnceLock::new(),
+            own_triggers: Vec::new(),
+            definitions: BTreeMap::new(),
+            has_sequences: false,
+            catalogs: Arc::default(),
             database: None,
         };
+        let mut schema = Schema {
+            stored: Arc::new(stored),
+            path: None,
+            plain: None,
+        };
+        let views = objects
+            .iter()
+            .filter(|object| object.name.starts_with(orion_lexer::names::DEFINITION));
+        let definitions =
+            views.filter_map(|view| from_note::<Definition>(&view.sql).filter(|own| own.key() == view.name));
+        schema.definitions = definitions
+            .map(|definition| (definition.key(), definition))
+            .collect();
         for object in objects
             .iter()
             .filter(|it| !orion_lexer::names::is_internal(&it.table))
@@ -136,6 +195,19 @@ impl Schema {
                     });
                     continue;
                 }
+                _ if let Some(trigger) = from_note::<Trigger>(sql) => {
+                    let is_it = |own: &&mut Trigger| own.name == trigger.name && own.table == object.table;
+                    match schema.own_triggers.iter_mut().find(is_it) {
+                        Some(known) => known.stored_names.push(name.clone()),
+                        None => schema.own_triggers.push(Trigger {
+                            table: object.table.clone(),
+                            oid,
+                            stored_names: vec![name.clone()],
+                            ..trigger
+                        }),
+                    }
+                    continue;
+                }
                 _ => {
                     schema.triggers.push((object.table.clone(), sql.clone()));
                     continue;
@@ -153,6 +225,7 @@ impl Schema {
 
     /// Makes it the schema that MySQL's dialect sees, in which the case of names does not count.
     pub fn for_mysql(mut self, database: &str) -> Schema {
+        self.catalogs = Arc::default();
         let columns = self.tables.values_mut().flat_map(|table| &mut table.columns);
         columns.for_each(|column| column.heeds_case = false);
         self.namespaces.clear();
@@ -168,8 +241,85 @@ impl Schema {
     }
 
     /// The rows of the catalog's relations.
-    pub(crate) fn catalog(&self) -> &[Arc<str>] {
-        self.catalog.get_or_init(|| self.dialect().catalog_rows(self))
+    pub(crate) fn catalog(&self) -> Catalog {
+        let lock = || self.catalogs.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((_, rows)) = lock().iter().find(|(path, _)| *path == self.path) {
+            return Arc::clone(rows);
+        }
+        let rows = Catalog::from(self.dialect().catalog_rows(self));
+        let mut known = lock();
+        known.insert(0, (self.path.clone(), Arc::clone(&rows)));
+        known.truncate(2);
+        rows
+    }
+
+    /// The same definitions under a value of `search_path`.
+    pub fn with_path(&self, setting: &str) -> Schema {
+        let name = |part: &str| match part.trim().strip_prefix('"') {
+            Some(quoted) => quoted.trim_end_matches('"').to_owned(),
+            None => part.trim().to_ascii_lowercase(),
+        };
+        let mut schemas = Vec::from_iter(setting.split(',').map(name));
+        // SQLite's own name for it.
+        schemas
+            .iter_mut()
+            .filter(|schema| *schema == "main" && !self.namespaces.contains_key("main"))
+            .for_each(|schema| PUBLIC.clone_into(schema));
+        schemas.retain(|schema| !matches!(schema.as_str(), "" | "$user" | "pg_catalog" | "pg_temp"));
+        let plain = Schema {
+            stored: Arc::clone(&self.stored),
+            path: None,
+            plain: None,
+        };
+        match schemas == [PUBLIC] {
+            true => plain,
+            false => Schema {
+                stored: Arc::clone(&self.stored),
+                path: Some(schemas.into()),
+                plain: Some(Box::new(plain)),
+            },
+        }
+    }
+
+    /// What a translation depends on besides the fingerprint.
+    pub fn view(&self) -> impl std::hash::Hash {
+        (&self.path, &self.database)
+    }
+
+    /// The definitions as stored texts see them.
+    pub(crate) fn without_path(&self) -> &Schema {
+        self.plain.as_deref().unwrap_or(self)
+    }
+
+    /// Lets [`Schema::without_path`] see the changes of this copy.
+    pub(crate) fn refreshed(&self) -> Schema {
+        let plain = self.plain.as_ref().map(|_| {
+            Box::new(Schema {
+                stored: Arc::clone(&self.stored),
+                path: None,
+                plain: None,
+            })
+        });
+        Schema {
+            plain,
+            ..self.clone()
+        }
+    }
+
+    /// The schemas of the search path that exist.
+    pub(crate) fn search_path(&self) -> Vec<&str> {
+        let named = self
+            .path
+            .as_ref()
+            .map_or(vec![PUBLIC], |path| path.iter().map(String::as_str).collect());
+        named
+            .into_iter()
+            .filter(|schema| *schema == PUBLIC || self.namespaces.contains_key(*schema))
+            .collect()
+    }
+
+    pub(crate) fn has_own_path(&self) -> bool {
+        self.path.is_some()
     }
 
     pub(crate) fn database(&self) -> &str {
@@ -206,6 +356,7 @@ impl Schema {
     }
 
     pub(crate) fn insert(&mut self, table: Table) {
+        self.has_sequences |= table.extras.sequence.is_some();
         self.tables.insert(table.name.to_ascii_lowercase(), table);
     }
 
@@ -217,7 +368,20 @@ impl Schema {
     /// SQLite's name for a name that may have a schema.
     pub(crate) fn name_of(&self, path: &[String]) -> Result<String> {
         match path {
-            [name] => Ok(name.clone()),
+            [name] if self.path.is_none() || self.get(name).is_some_and(|table| table.is_temporary) => {
+                Ok(name.clone())
+            }
+            [name] => {
+                let names = self.candidates(path);
+                let found = names
+                    .iter()
+                    .find(|name| self.has_relation(name))
+                    .or(names.first());
+                let message = format_args!("relation \"{name}\" does not exist");
+                found
+                    .cloned()
+                    .ok_or_else(|| Error::new(state::UNDEFINED_TABLE, message))
+            }
             [database, name] if let Some(own) = &self.database => match database.eq_ignore_ascii_case(own) {
                 true => Ok(name.clone()),
                 false => Err(Error::unsupported(format_args!(
@@ -238,7 +402,7 @@ impl Schema {
     }
 
     /// The schema and the rest of a name in SQLite.
-    pub(crate) fn split<'a>(&self, name: &'a str) -> (&'a str, &'a str) {
+    pub fn split<'a>(&self, name: &'a str) -> (&'a str, &'a str) {
         name.split_once('.')
             .filter(|(schema, _)| self.namespaces.contains_key(*schema))
             .unwrap_or((PUBLIC, name))
@@ -428,5 +592,5 @@ pub(crate) fn no_column(table: &Table, name: &str) -> Error {
 
 /// Whether a column of this type can be created.
 pub(crate) fn is_storable(base: Base) -> bool {
-    base < Base::Record && (!base.is_oid() || base == Base::Oid)
+    base < Base::Record && (!base.is_oid() || base == Base::Oid) && base != Base::Tid
 }

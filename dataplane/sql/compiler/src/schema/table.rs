@@ -57,7 +57,7 @@ pub(crate) struct Table {
     pub extras: Extras,
 }
 
-/// What MySQL's dialect says of a table or a column beyond its type. A note has it as JSON.
+/// What a dialect says of a table or a column beyond its type. A note has it as JSON.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Extras {
@@ -72,6 +72,21 @@ pub(crate) struct Extras {
     /// The collation of a table's new columns.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_caseless: bool,
+    /// In MySQL's dialect, the collation that was declared, if it stands for another.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub collation: String,
+    /// The options of a table that is a sequence.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sequence: Option<super::definitions::Sequence>,
+    /// The sequences that a column owns.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub sequences: Vec<String>,
+    /// `a` or `d`, if the first of those is that of an identity column.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub identity: Option<char>,
+    /// The oid of a column's domain.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub domain: Option<u32>,
 }
 
 impl Extras {
@@ -119,6 +134,17 @@ pub(crate) enum Numbering {
     Serial,
     ByDefault,
     Always,
+}
+
+impl Numbering {
+    /// The catalog's letter for an identity column.
+    pub fn letter(self) -> Option<char> {
+        match self {
+            Numbering::Serial => None,
+            Numbering::ByDefault => Some('d'),
+            Numbering::Always => Some('a'),
+        }
+    }
 }
 
 const NUMBERINGS: [(Numbering, &str); 3] = [
@@ -538,6 +564,16 @@ impl Clause {
         super::tokens::words(&self.expression)
             .iter()
             .any(|word| word == "'now'")
+    }
+
+    pub fn is_volatile(&self) -> bool {
+        let is_it = |word: &String| {
+            matches!(
+                word.as_str(),
+                "random" | "randomblob" | "gen_random_uuid" | crate::routine::READ | crate::routine::WRITE
+            )
+        };
+        super::tokens::words(&self.expression).iter().any(is_it)
     }
 
     pub fn is_private(&self) -> bool {

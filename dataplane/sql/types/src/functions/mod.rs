@@ -4,11 +4,14 @@
 //! MySQL's dialect.
 
 mod arrays;
+mod crypto;
 mod formatting;
 mod jsons;
 mod mysql;
+mod networks;
 mod numbers;
 mod patterns;
+mod search;
 mod strings;
 mod times;
 
@@ -91,6 +94,26 @@ static HELPERS: &[Function] = &[
     }),
 ];
 
+static RECENT: [&[Function]; 4] = [
+    crypto::FUNCTIONS,
+    networks::FUNCTIONS,
+    search::FUNCTIONS,
+    mysql::search::FUNCTIONS,
+];
+
+/// Whether a definition can use a function only from format level 7 on.
+pub fn is_recent(name: &str, types: &[Type]) -> bool {
+    let is_it = |(signature, function): &(Signature, Function)| {
+        signature.takes(types)
+            && RECENT
+                .iter()
+                .copied()
+                .flatten()
+                .any(|recent| recent.signature == function.signature)
+    };
+    FUNCTIONS.get(name).is_some_and(|all| all.iter().any(is_it))
+}
+
 static FUNCTIONS: LazyLock<BTreeMap<String, Vec<(Signature, Function)>>> = LazyLock::new(|| {
     let tables = [
         HELPERS,
@@ -107,7 +130,7 @@ static FUNCTIONS: LazyLock<BTreeMap<String, Vec<(Signature, Function)>>> = LazyL
         mysql::jsons::FUNCTIONS,
     ];
     let mut functions = BTreeMap::<_, Vec<_>>::new();
-    for function in tables.into_iter().flatten() {
+    for function in tables.into_iter().chain(RECENT).flatten() {
         for (signature, _) in signature::expand(function.signature, "") {
             functions
                 .entry(signature.name.clone())

@@ -167,11 +167,31 @@ impl Type {
     }
 }
 
+/// The working form of a zero date, which has no [`Local`].
+pub(crate) const ZERO: &str = "0000-00-00 00:00:00";
+
+/// Whether a value is the zero date.
+pub fn is_zero_date(value: Raw<'_>) -> bool {
+    matches!(value, Raw::Text(text) if text.starts_with(&ZERO.as_bytes()[..10]) && text.iter().all(|byte| b"0-:. ".contains(byte)))
+}
+
+/// The zero date of a type, if the value is one and may become that.
+fn zero_date(value: Raw<'_>, from: Type, to: Type) -> Option<Value> {
+    let length = match to.class() {
+        Class::Date => 10,
+        Class::Datetime => ZERO.len(),
+        _ => return None,
+    };
+    (is_zero_date(value) && (to.traits.takes_zero || from.class().is_temporal()))
+        .then(|| Value::Text(ZERO[..length].to_owned()))
+}
+
 /// Converts a value as an expression or a CAST does.
 pub fn convert(value: Raw<'_>, from: Type, to: Type, strictness: Strictness) -> Result<Value> {
     let class = from.class();
     match to.class() {
         _ if value == Raw::Null => Ok(Value::Null),
+        _ if let Some(zero) = zero_date(value, from, to) => Ok(zero),
         target if target.is_number() && class == Class::Json => {
             let (value, from) = json::scalar(raw::string(value)?)?;
             convert(raw(&value), from, to, strictness)
@@ -243,6 +263,8 @@ fn stored(value: Raw<'_>, from: Type, to: Type) -> Result<Value> {
     };
     let converted = match (class, name) {
         _ if value == Raw::Null => return Ok(Value::Null),
+        _ if let Some(zero) = zero_date(value, from, to).filter(|_| traits.takes_zero) => return Ok(zero),
+        _ if zero_date(value, from, to).is_some() => return Err(misfit(state::TRUNCATED_VALUE)),
         (Class::Text | Class::Binary, Name::Bit) => {
             let mut bytes = raw::bytes(value)?.iter();
             let bits = bytes.try_fold(0_i64, |bits, byte| {

@@ -1,6 +1,6 @@
 //! MySQL's text of a value.
 
-use super::convert::within_scale;
+use super::convert::{ZERO, within_scale};
 use super::{Class, Name};
 use crate::numeric::Numeric;
 use crate::time::{Local, SECOND};
@@ -37,6 +37,11 @@ pub(crate) fn string<'a>(value: Raw<'a>, ty: Type) -> Result<Cow<'a, str>> {
         Class::Integer => raw::integer(value)?.to_string().into(),
         Class::Decimal => within_scale(Numeric::read(value)?, ty).to_string().into(),
         Class::Double => real(value, ty, DOUBLE_CHARS_MAX)?.into(),
+        Class::Date if super::is_zero_date(value) => ZERO[..10].into(),
+        Class::Datetime if super::is_zero_date(value) => match ty.places() {
+            Some(places @ 1..) => format!("{ZERO}.{}", "0".repeat(places as usize)).into(),
+            _ => ZERO.into(),
+        },
         Class::Date | Class::Datetime | Class::Time => time(Local::read(value, ty.base)?, ty).into(),
         Class::Binary => raw::utf8(raw::bytes(value)?)?.into(),
         _ => crate::text::output(value, ty, &Zone::default())?,

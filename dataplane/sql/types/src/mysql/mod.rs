@@ -11,7 +11,7 @@ mod tally;
 mod types;
 
 pub use collation::COLLATION;
-pub use convert::{Strictness, assign, convert};
+pub use convert::{Strictness, assign, convert, is_zero_date};
 pub use format::text;
 pub use tally::{TALLY, Tally};
 pub use types::{Class, Name, Traits};

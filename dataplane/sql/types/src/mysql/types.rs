@@ -132,6 +132,8 @@ pub struct Traits {
     pub is_collated: bool,
     /// Whether a text yields to the collation of a column, as a literal and the result of `->>` do.
     pub is_coercible: bool,
+    /// Whether a conversion to this type accepts the date `0000-00-00`.
+    pub takes_zero: bool,
 }
 
 impl Traits {
@@ -143,6 +145,7 @@ impl Traits {
         is_caseless: false,
         is_collated: false,
         is_coercible: false,
+        takes_zero: false,
     };
 
     pub(crate) fn parse(text: &str) -> Option<Traits> {
@@ -152,6 +155,7 @@ impl Traits {
                 (_, Ok(width)) => traits.width = width,
                 ("unsigned", _) => traits.is_unsigned = true,
                 ("ci", _) => traits.is_caseless = true,
+                ("zero", _) => traits.takes_zero = true,
                 _ => traits.name = Some(Name::parse(word)?),
             }
         }
@@ -166,6 +170,7 @@ impl Display for Traits {
             (self.width > 0).then(|| self.width.to_string()),
             self.is_unsigned.then(|| "unsigned".to_owned()),
             self.is_caseless.then(|| "ci".to_owned()),
+            self.takes_zero.then(|| "zero".to_owned()),
         ];
         words.iter().flatten().try_for_each(|word| write!(f, "/{word}"))
     }
@@ -220,7 +225,11 @@ impl Type {
             Some(Base::Timestamp | Base::Timestamptz) => Class::Datetime,
             Some(Base::Time) => Class::Time,
             Some(Base::Json | Base::Jsonb) => Class::Json,
-            Some(base) if base.is_string() || base == Base::Uuid => Class::Text,
+            Some(base)
+                if base.is_string() || matches!(base, Base::Uuid | Base::Enum | Base::Inet | Base::Cidr) =>
+            {
+                Class::Text
+            }
             Some(Base::Bytea) => Class::Binary,
             _ => Class::Other,
         }

@@ -3,6 +3,8 @@
 //! On Linux, integers and pointers travel in the same registers, also to a variadic function. So most
 //! functions here take each argument as a `long`.
 
+#![allow(suspicious_runtime_symbol_definitions, reason = "the registers are the same")]
+
 use crate::kernel::{Call, real, system_call};
 use crate::{call, clocks, files, processes, threads};
 use libc::{c_char, c_int, c_long, c_void, pid_t, pthread_t};

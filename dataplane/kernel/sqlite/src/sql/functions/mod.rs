@@ -59,6 +59,8 @@ pub(super) fn install(connection: &Connection, watch: &Arc<Watch>) -> rusqlite::
 /// Registers only the functions that a schema may need, on a connection that has no deadline.
 pub(super) fn install_additions(connection: &Connection) -> rusqlite::Result<()> {
     let is_over: Arc<IsOver> = Arc::new(|| false);
+    let scope = std::sync::Mutex::<orion_extension::Scope>::default();
+    vfs::add_procedures(connection, &(Arc::new(scope) as _))?;
     add_libsql_functions(connection, &is_over)
 }
 

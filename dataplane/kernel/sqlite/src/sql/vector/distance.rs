@@ -50,7 +50,7 @@ macro_rules! kernels {
                 let floats: &[Bytes] = data.as_chunks().0;
                 let (blocks, rest) = floats.as_chunks::<$lanes>();
                 let load = |block: &[Bytes; $lanes]| {
-                    <$simd>::new(std::array::from_fn(|lane| {
+                    <$simd>::from_array(std::array::from_fn(|lane| {
                         <$float>::from_le_bytes(block[lane])
                     }))
                 };

@@ -11,7 +11,7 @@ use crate::mysql::syntax::is_among;
 use crate::postgres::call::{Expansion, plain_arguments};
 use crate::reader::{name_of, unsupported};
 use crate::tree::list;
-use crate::tree::{Part, Sql, sql};
+use crate::tree::{Sql, sql};
 use orion_sql_types::mysql::Class;
 use orion_sql_types::signature::Pattern;
 use orion_sql_types::{Base, Error, Result, Value};

@@ -110,6 +110,13 @@ fn refusal(from: Type, to: Type) -> Error {
 }
 
 impl Analyzer<'_> {
+    /// A type to which the zero date converts, if the SQL mode allows that.
+    pub(crate) fn taking_zero(&self, mut ty: Type) -> Type {
+        ty.traits.takes_zero =
+            self.modes.takes_zero_dates && matches!(ty.class(), Class::Date | Class::Datetime);
+        ty
+    }
+
     fn strictness(&self) -> Strictness {
         match self.plan.effect == Effect::Writes
             || (self.destination == Destination::Schema && self.source.is_empty())
@@ -153,9 +160,10 @@ impl Analyzer<'_> {
             Class::Datetime | Class::Time => from.places() <= to.places(),
             _ => true,
         };
+        let lenient = self.taking_zero(to);
         if let Some(constant) = value.value() {
             return Ok(Typed::constant(
-                mysql::convert(raw(constant), from, to, self.strictness())?,
+                mysql::convert(raw(constant), from, lenient, self.strictness())?,
                 to,
             ));
         }
@@ -180,7 +188,8 @@ impl Analyzer<'_> {
             _ => {
                 value.ty.traits.is_collated = false;
                 (
-                    self.helper("_my__cast", std::slice::from_ref(&value), to).sql,
+                    self.helper("_my__cast", std::slice::from_ref(&value), lenient)
+                        .sql,
                     None,
                 )
             }
@@ -272,7 +281,7 @@ impl Analyzer<'_> {
 
     /// Returns the SQL of what a column stores for a value.
     pub(crate) fn mysql_assign(&mut self, mut value: Typed, column: &Column) -> Result<Sql> {
-        let (from, to) = (value.ty, column.ty);
+        let (from, to) = (value.ty, self.taking_zero(column.ty));
         let is_bits = from.class() == Class::Binary && to.traits.name == Some(Name::Bit);
         if from.base == Base::Record
             || to.class() == Class::Other

@@ -2,7 +2,7 @@
 
 use crate::analyze::{Analyzer, Typed};
 use crate::mysql::definitions::is_required;
-use crate::tree::{Part, Sql};
+use crate::tree::Sql;
 use sqlparser::ast::{BinaryOperator, Expr, JoinConstraint, JoinOperator, Select};
 
 /// The terms that AND joins.

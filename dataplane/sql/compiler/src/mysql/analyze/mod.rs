@@ -11,17 +11,20 @@ mod grouping;
 mod write;
 
 pub(crate) use convert::{common_type, share_collation};
+pub(crate) use write::empty_value;
 
+use super::definitions::FULLTEXT;
+use crate::analyze::Origin;
 use crate::analyze::expr::{not, repeatable, symbol_of};
 use crate::analyze::scope::only;
 use crate::analyze::{Analyzer, Field, Typed};
 use crate::mysql::syntax;
 use crate::reader::{name_of, unsupported};
 use crate::tree::Node;
-use crate::tree::Part;
 use convert::cast_text;
 use orion_sql_types::mysql::{Class, Name, Strictness};
 use orion_sql_types::{Base, Error, Result, Type, Value, text};
+use sqlparser::ast::SearchModifier;
 use sqlparser::ast::{
     self, BinaryOperator, CastKind, CeilFloorKind, DataType, DateTimeField, Expr, InTarget, Select,
     SelectItem, TrimWhereField, UnaryOperator,
@@ -37,6 +40,16 @@ fn text_of(text: &str) -> Typed {
 /// Whether a value is a column, and not an expression or a constant.
 fn is_column(value: &Typed) -> bool {
     matches!(value.sql.node(), Node::Column(_))
+}
+
+/// The types of the arguments and of the result of a function for named locks.
+pub(crate) fn lock_signature(name: &str, arguments: usize) -> crate::postgres::session::Signature {
+    match (name, arguments) {
+        ("get_lock", 2) => Some((&[Base::Text, Base::Float8], Base::Int8)),
+        ("release_lock" | "is_free_lock" | "is_used_lock", 1) => Some((&[Base::Text], Base::Int8)),
+        ("release_all_locks", 0) => Some((&[], Base::Int8)),
+        _ => None,
+    }
 }
 
 fn integer(integer: i64) -> Typed {
@@ -198,6 +211,11 @@ impl Analyzer<'_> {
                 pattern,
                 ..
             } => Ok(not(self.mysql_call_with("_regexp", &[expr, pattern])?, *negated)),
+            Expr::MatchAgainst {
+                columns,
+                match_value,
+                opt_search_modifier,
+            } => self.mysql_match(columns, &match_value.value, opt_search_modifier.as_ref()),
             Expr::Collate { expr, collation } => {
                 let value = self.expr(expr)?;
                 let mut ty =
@@ -290,6 +308,58 @@ impl Analyzer<'_> {
             }
             _ => Err(unsupported("the expression", expr)),
         }
+    }
+
+    /// MATCH … AGAINST, which needs a FULLTEXT index of exactly its columns.
+    fn mysql_match(
+        &mut self,
+        columns: &[ast::ObjectName],
+        query: &ast::Value,
+        modifier: Option<&SearchModifier>,
+    ) -> Result<Typed> {
+        let is_boolean = match modifier {
+            None | Some(SearchModifier::InNaturalLanguageMode) => false,
+            Some(SearchModifier::InBooleanMode) => true,
+            Some(other) => return Err(unsupported("a search", other)),
+        };
+        let mut texts = columns
+            .iter()
+            .map(|name| self.column(&crate::reader::parts_of(name)))
+            .collect::<Result<Vec<_>>>()?;
+        let has_index = |table: &crate::schema::Table, index: &crate::schema::Index| {
+            let is_searched = |name: &String| {
+                texts.iter().any(|text| {
+                    Some(&text.origin)
+                        == table
+                            .position(name)
+                            .map(|at| Origin::Column(table.oid, at))
+                            .as_ref()
+                })
+            };
+            index.options.method == FULLTEXT
+                && index
+                    .columns()
+                    .is_some_and(|names| names.len() == texts.len() && names.iter().all(is_searched))
+        };
+        if !self.schema.indexes.iter().any(|index| {
+            self.schema
+                .get(&index.table)
+                .is_some_and(|table| has_index(table, index))
+        }) {
+            return Err(Error::new(
+                orion_sql_types::state::NO_FULLTEXT_INDEX,
+                "Can't find FULLTEXT index matching the column list",
+            ));
+        }
+        texts.insert(0, text_of(" "));
+        let (document, query) = (self.mysql_call("concat_ws", texts)?, self.mysql_literal(query)?);
+        let arguments = [
+            document,
+            self.as_class(query, Class::Text)?,
+            Typed::constant(Value::Integer(is_boolean.into()), Base::Bool.ty()),
+        ];
+        self.note_recent();
+        Ok(self.helper("_my__match", &arguments, Class::Double.ty()))
     }
 
     /// In HAVING an item of the result list comes before a column that is not grouped, and elsewhere after

@@ -1,6 +1,7 @@
 //! INSERT, REPLACE, UPDATE and DELETE.
 
 use crate::tree::{Part, Sql, sql};
+use orion_sql_types::mysql::{Class, Name};
 
 use crate::analyze::compare::any_of;
 use crate::analyze::query::with_clause;
@@ -24,6 +25,20 @@ use sqlparser::ast::{
 /// The name of the relation from which `VALUES(column)` reads. A client's names are in lower case.
 pub(crate) const INSERTED: &str = "VALUES";
 
+/// The SQL of the value that a required column gets in place of a default.
+pub(crate) fn empty_value(column: &Column) -> Option<String> {
+    match (column.ty.class(), column.extras.members.first()) {
+        (_, Some(member)) => Some(string(member)),
+        (Class::Text, _) => Some(string("")),
+        (Class::Time, _) => Some(string("00:00:00")),
+        (Class::Date, _) => Some(string("0000-00-00")),
+        (Class::Datetime, _) => Some(string("0000-00-00 00:00:00")),
+        (Class::Json, _) => Some(string("null")),
+        (Class::Binary, _) if column.ty.mysql_name() != Name::Binary => Some("x''".to_owned()),
+        (class, _) => class.is_number().then(|| "0".to_owned()),
+    }
+}
+
 fn column_of(assignment: &Assignment) -> Result<&ObjectName> {
     match &assignment.target {
         AssignmentTarget::ColumnName(name) => Ok(name),
@@ -46,13 +61,13 @@ struct Changes {
 
 impl Changes {
     /// The list after SET, which also counts the row.
-    fn to_sql(&self) -> Sql {
+    fn to_sql(&self, counts: bool) -> Sql {
         list(
             self.values
                 .iter()
                 .enumerate()
                 .map(|(index, (name, sql))| match index {
-                    0 => sql!("{} = {}({}, {})", name, TALLY, self.differs, sql),
+                    0 if counts => sql!("{} = {}({}, {})", name, TALLY, self.differs, sql),
                     _ => sql!("{} = {}", name, sql),
                 }),
         )
@@ -82,12 +97,20 @@ impl<'a> Analyzer<'a> {
             Statement::Update(it) if it.returning.is_none() && it.from.is_none() && it.or.is_none() => {
                 ("UPDATE", self.mysql_update(it)?)
             }
+            Statement::Delete(delete)
+                if delete.returning.is_none()
+                    && let Some(steps) = self.mysql_delete_several(delete, &with)? =>
+            {
+                return Ok(steps);
+            }
             Statement::Delete(it) if it.returning.is_none() => ("DELETE", self.mysql_delete(it)?),
             other => return Err(unsupported("the statement", other)),
         };
         self.plan.tag = tag;
         let sql = format!("{}{sql}", with_clause(&self.all_shared(with)));
         Ok(match self.plan.counting {
+            // Nobody asks what the statement of a trigger has changed, and the count of the outer one must go on.
+            _ if self.environment.is_some() => vec![sql],
             Counting::Update | Counting::Upsert | Counting::Replace => {
                 vec![format!("SELECT {TALLY}()"), sql, format!("SELECT {TALLY}()")]
             }
@@ -98,9 +121,10 @@ impl<'a> Analyzer<'a> {
     /// The SQL for a required column that has no default and gets no value.
     pub(crate) fn mysql_implicit_default(&self, column: &Column) -> Result<Sql> {
         let message = format_args!("Field '{}' doesn't have a default value", column.name);
-        let first = column.extras.members.first();
-        first
-            .map(|member| string(member).sql())
+        let empty =
+            empty_value(column).filter(|_| self.modes.is_lenient || !column.extras.members.is_empty());
+        empty
+            .map(|value| value.sql())
             .ok_or_else(|| Error::new(state::NO_DEFAULT, message))
     }
 
@@ -212,7 +236,10 @@ impl<'a> Analyzer<'a> {
                     .iter()
                     .any(|it| it.0.eq_ignore_ascii_case(&table.name));
                 // An update of all columns differs from a deletion and an insertion only in these cases.
-                if has_triggers || self.schema.references_to(&table.name).next().is_some() {
+                if has_triggers
+                    || !self.schema.triggers_of(&table.name).is_empty()
+                    || self.schema.references_to(&table.name).next().is_some()
+                {
                     return Err(Error::unsupported(
                         "REPLACE into a table that has a trigger, or that a foreign key refers to,",
                     ));
@@ -252,7 +279,7 @@ impl<'a> Analyzer<'a> {
             }
             Some(other) => return Err(unsupported("the clause", other)),
         };
-        let changes = changes.to_sql();
+        let changes = changes.to_sql(self.environment.is_none());
         let targets = self.conflict_targets(table).into_iter();
         Ok(Sql::joined(
             "",
@@ -375,7 +402,7 @@ impl<'a> Analyzer<'a> {
             let (filter, target) = (self.filter(update.selection.as_ref())?, quoted(&table.name));
             let changes = self
                 .mysql_changes(table, &name, &format!("{target}."), &update.assignments)?
-                .to_sql();
+                .to_sql(self.environment.is_none());
             // Only with FROM does SQLite compute all new values first.
             let from = if changes.facts().has_query {
                 " FROM (SELECT 1)"
@@ -418,11 +445,68 @@ impl<'a> Analyzer<'a> {
         Ok(sql!(
             "UPDATE {} SET {} FROM (SELECT {}{}) AS _new WHERE {}._rowid_ = _new.id",
             target,
-            changes.to_sql(),
+            changes.to_sql(self.environment.is_none()),
             items,
             rest,
             target
         ))
+    }
+
+    /// The steps of a DELETE from several tables. A kept step finds all rows first.
+    fn mysql_delete_several(&mut self, delete: &Delete, with: &[Sql]) -> Result<Option<Vec<String>>> {
+        let (FromTable::WithFromKeyword(from) | FromTable::WithoutKeyword(from)) = &delete.from;
+        let (names, from) = match &delete.using {
+            Some(using) => (
+                Vec::from_iter(
+                    from.iter()
+                        .map(|target| target.to_string().trim_matches('`').to_ascii_lowercase()),
+                ),
+                using,
+            ),
+            None => (
+                delete
+                    .tables
+                    .iter()
+                    .filter_map(|name| parts_of(name).pop())
+                    .collect(),
+                from,
+            ),
+        };
+        if names.len() < 2 {
+            return Ok(None);
+        }
+        let rest = sql!(
+            " FROM {}{}",
+            self.from(from)?,
+            self.filter(delete.selection.as_ref())?
+        );
+        let (mut tables, mut rowids) = (Vec::new(), Vec::new());
+        for name in &names {
+            let relation = self
+                .scope()
+                .relations
+                .iter()
+                .find(|relation| relation.name == *name);
+            let found = relation.and_then(|relation| relation.table.clone().zip(relation.prefix.clone()));
+            let (table, prefix) = found.ok_or_else(|| {
+                Error::new(
+                    state::UNKNOWN_TABLE,
+                    format_args!("Unknown table '{name}' in MULTI DELETE"),
+                )
+            })?;
+            tables.push(table);
+            rowids.push(format!("{prefix}_rowid_"));
+        }
+        let with = with_clause(&self.all_shared(with.to_vec()));
+        let rows = self.keep(sql!("{}SELECT json_array({}){}", with, list(rowids), rest))?;
+        (self.plan.tag, self.plan.counting) = ("DELETE", Counting::Steps);
+        let step = |(index, table): (usize, &String)| {
+            format!(
+                "DELETE FROM {} WHERE _rowid_ IN (SELECT value ->> {index} FROM {rows})",
+                quoted(table)
+            )
+        };
+        Ok(Some(tables.iter().enumerate().map(step).collect()))
     }
 
     fn mysql_delete(&mut self, delete: &Delete) -> Result<Sql> {
@@ -448,7 +532,7 @@ impl<'a> Analyzer<'a> {
                 from,
             ),
             ([], [only], Some(using)) => (only.to_string().trim_matches('`').to_ascii_lowercase(), using),
-            _ => return Err(Error::unsupported("a DELETE from several tables")),
+            _ => return Err(unsupported("the statement", delete)),
         };
         let selection = Selection {
             from,

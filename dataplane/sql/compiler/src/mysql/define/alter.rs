@@ -12,7 +12,6 @@ use crate::define::{Change, Draft};
 use crate::mysql::definitions::key_name;
 use crate::reader::{self, Reader, syntax};
 use crate::schema::{Clause, Column, Rule, no_column};
-use crate::sql::{quoted, string};
 use orion_sql_types::mysql::{Class, Name};
 use orion_sql_types::{Error, Result};
 use sqlparser::ast::{Expr, Ident};
@@ -76,11 +75,7 @@ impl Change<'_> {
                     "a new name for a column that a check, a view or another column uses",
                 ));
             }
-            self.step(
-                "ALTER TABLE",
-                &name,
-                &format!("RENAME COLUMN {} TO {}", quoted(old), quoted(new)),
-            );
+            self.rename_column(&name, old, new);
         }
         renames
             .table
@@ -199,15 +194,10 @@ impl Change<'_> {
                 .or(column.clause(&Rule::Generated))
                 .is_some();
         // The rows that exist get the type's own default.
-        let implicit = match (column.ty.class(), column.extras.members.first()) {
-            _ if has_value || !column.is_required() => None,
-            (_, Some(member)) => Some(string(member)),
-            (Class::Text, _) => Some(string("")),
-            (Class::Time, _) => Some(string("00:00:00")),
-            (Class::Json, _) => Some(string("null")),
-            (Class::Binary, _) if column.ty.mysql_name() != Name::Binary => Some("x''".to_owned()),
-            (class, _) => class.is_number().then(|| "0".to_owned()),
-        };
+        let is_allowed =
+            self.modes.takes_zero_dates || !matches!(column.ty.class(), Class::Date | Class::Datetime);
+        let implicit = crate::mysql::analyze::empty_value(column)
+            .filter(|_| !has_value && column.is_required() && is_allowed);
         draft
             .conversions
             .extend(implicit.map(|sql| (column.name.clone(), sql)));
@@ -314,11 +304,7 @@ impl Change<'_> {
         if !self.views_on(old, None).is_empty() {
             return Err(Error::unsupported("a new name for a table that a view uses"));
         }
-        self.step("ALTER TABLE", old, &format!("RENAME TO {}", quoted(&new)));
-        if let Some(mut table) = self.schema.tables.remove(&old.to_ascii_lowercase()) {
-            table.name = new;
-            self.schema.insert(table);
-        }
+        self.rename_table(old, &new);
         Ok(())
     }
 }

@@ -3,6 +3,7 @@
 use super::keys::Key;
 use crate::define::columns::{check_numbered, require};
 use crate::define::{Change, Draft};
+use crate::mysql::definitions;
 use crate::mysql::definitions::clock;
 use crate::mysql::string;
 use crate::mysql::syntax::is_among;
@@ -28,8 +29,36 @@ const ALIASES: [(&str, &str); 12] = [
     ("BOOL", "bool"), ("BOOLEAN", "bool"), ("SERIAL", "serial"),
 ];
 
+/// The character set, and the collation, that make a text a binary string.
+pub(crate) const BYTES: &str = "binary";
+
+/// The collation that a definition names, as the catalog shows it again. It is empty for Orion's own two.
+pub(crate) fn declared_collation(name: &str) -> String {
+    let name = name.to_ascii_lowercase().replace("utf8_", "utf8mb3_");
+    match name.as_str() {
+        "utf8mb4" | definitions::CASELESS | definitions::BINARY => String::new(),
+        "utf8" | "utf8mb3" => "utf8mb3_general_ci".to_owned(),
+        "latin1" => "latin1_swedish_ci".to_owned(),
+        "ascii" => "ascii_general_ci".to_owned(),
+        _ => name,
+    }
+}
+
+/// Reads the type of a variable.
+pub(crate) fn read_type(reader: &mut Reader) -> Result<Type> {
+    let mut definition = Definition::named(String::new(), false);
+    definition.read_type(reader)?;
+    reader.rest();
+    let class = definition.ty.class();
+    Ok(if matches!(class, Class::Text | Class::Integer) {
+        class.ty()
+    } else {
+        definition.ty
+    })
+}
+
 pub(crate) fn check_character_set(name: &str) -> Result<()> {
-    (is_among(name, CHARACTER_SETS).then_some(()))
+    ((is_among(name, CHARACTER_SETS) || is_among(name, BYTES)).then_some(()))
         .ok_or_else(|| Error::unsupported(format_args!("the character set {name}")))
 }
 
@@ -37,7 +66,9 @@ pub(crate) fn check_character_set(name: &str) -> Result<()> {
 pub(crate) fn collated(mut ty: Type, name: &str) -> Result<Type> {
     let (set, rest) = name.split_once('_').unwrap_or_default();
     ty.traits.is_caseless = is_among(rest, CASELESS) || is_among(name, "latin1_swedish_ci");
-    match is_among(set, CHARACTER_SETS) && (ty.traits.is_caseless || is_among(rest, "bin 0900_bin")) {
+    match is_among(set, CHARACTER_SETS)
+        && (ty.traits.is_caseless || is_among(rest, "bin 0900_bin general_cs 0900_as_cs"))
+    {
         true => Ok(ty),
         false => Err(Error::unsupported(format_args!("the collation {name}"))),
     }
@@ -71,18 +102,22 @@ pub(crate) struct Definition {
 }
 
 impl Definition {
-    /// Reads a column, and adds the keys in its definition to `keys`.
-    pub fn read(reader: &mut Reader, keys: &mut Vec<Key>) -> Result<Definition> {
-        let mut column = Definition {
-            name: reader.name()?,
+    fn named(name: String, is_numbered: bool) -> Definition {
+        Definition {
+            name,
             ty: Class::Null.ty(),
             has_collation: false,
             is_required: false,
-            is_numbered: reader.sees("SERIAL"),
+            is_numbered,
             default: None,
             generated: None,
             extras: Extras::default(),
-        };
+        }
+    }
+
+    /// Reads a column, and adds the keys in its definition to `keys`.
+    pub fn read(reader: &mut Reader, keys: &mut Vec<Key>) -> Result<Definition> {
+        let mut column = Definition::named(reader.name()?, reader.sees("SERIAL"));
         keys.extend(column.is_numbered.then(|| Key::unique(&column.name)));
         column.read_type(reader)?;
         while !reader.is_at_end() && ![",", ")", "FIRST", "AFTER"].iter().any(|it| reader.sees(it)) {
@@ -134,6 +169,19 @@ impl Definition {
             (Name::Decimal, &[digits @ 1..=65, scale @ ..=30]) if scale <= digits => {
                 name.ty().with_precision(digits, scale)
             }
+            (Name::Text | Name::Blob, &[length]) => {
+                let sizes = if name == Name::Text {
+                    [Name::TinyText, Name::Text, Name::MediumText, Name::LongText]
+                } else {
+                    [Name::TinyBlob, Name::Blob, Name::MediumBlob, Name::LongBlob]
+                };
+                let bytes = u64::from(length) * if name == Name::Text { 4 } else { 1 };
+                sizes
+                    .into_iter()
+                    .find(|size| length > 0 && bytes < 1 << size.bits())
+                    .unwrap_or(if length == 0 { name } else { sizes[3] })
+                    .ty()
+            }
             (Name::Float, [25..=53]) => Name::Double.ty(),
             (Name::Datetime | Name::Timestamp | Name::Time, [] | [..=6]) => {
                 name.ty().with_places(numbers.pop().or(Some(0)))
@@ -179,13 +227,25 @@ impl Definition {
             }
             Some("COMMENT") => self.extras.comment = reader.constant()?,
             Some("CHARACTER SET" | "CHARSET") => {
-                check_character_set(&reader.constant()?)?;
+                let name = reader.constant()?;
+                check_character_set(&name)?;
+                self.extras.collation = declared_collation(&name);
                 self.ty.traits.is_caseless |= !std::mem::replace(&mut self.has_collation, true);
             }
             Some("COLLATE") => {
-                (self.ty, self.has_collation) = (collated(self.ty, &reader.constant()?)?, true)
+                let name = reader.constant()?;
+                (self.extras.collation, self.has_collation) = (declared_collation(&name), true);
+                if self.extras.collation != BYTES {
+                    self.ty = collated(self.ty, &name)?;
+                }
             }
-            Some("BINARY") => (self.ty.traits.is_caseless, self.has_collation) = (false, true),
+            Some("BINARY") => {
+                (
+                    self.ty.traits.is_caseless,
+                    self.has_collation,
+                    self.extras.collation,
+                ) = (false, true, "utf8mb4_bin".to_owned())
+            }
             Some("GENERATED ALWAYS AS" | "AS") => {
                 reader.expect("(")?;
                 self.generated = Some(reader.spelled(Reader::expr)?);
@@ -209,8 +269,29 @@ impl Change<'_> {
             true => ty.traits.is_caseless,
             false => table.extras.is_caseless,
         } && ty.class() == Class::Text;
-        let mut column = new_column(name, ty)?;
-        column.extras = definition.extras.clone();
+        let mut extras = definition.extras.clone();
+        if !definition.has_collation {
+            extras.collation.clone_from(&table.extras.collation);
+        }
+        let binary = match ty.mysql_name() {
+            Name::Char => Some(Name::Binary),
+            Name::Varchar => Some(Name::Varbinary),
+            Name::TinyText => Some(Name::TinyBlob),
+            Name::Text => Some(Name::Blob),
+            Name::MediumText => Some(Name::MediumBlob),
+            Name::LongText => Some(Name::LongBlob),
+            _ => None,
+        };
+        if let Some(binary) = binary.filter(|_| extras.collation == BYTES) {
+            (ty.base, ty.traits.name, ty.traits.is_caseless) = (Base::Bytea, Some(binary), false);
+        }
+        if ty.class() != Class::Text || extras.collation == BYTES {
+            extras.collation.clear();
+        }
+        let mut column = Column {
+            extras,
+            ..new_column(name, ty)?
+        };
         if let Some((expr, text)) = &definition.default {
             let invalid = |error: Error| {
                 let message = format_args!("Invalid default value for '{name}': {}", error.message);
@@ -249,7 +330,7 @@ impl Change<'_> {
         let value = analyzer.expr(expr)?;
         let stored = value
             .value()
-            .map(|it| mysql::assign(raw(it), value.ty, ty, &column.name));
+            .map(|it| mysql::assign(raw(it), value.ty, analyzer.taking_zero(ty), &column.name));
         let source = match stored.transpose()? {
             Some(Value::Null) => return Ok(None),
             Some(Value::Integer(bits)) if ty.mysql_name() == Name::Bit => format!("b'{bits:b}'"),

@@ -5,8 +5,10 @@
 
 use crate::define::constraints::{Constraint, Kind, add_reference, spelled};
 use crate::define::{Change, Draft};
+use crate::mysql::definitions::FULLTEXT;
 use crate::mysql::definitions::{key_name, keys};
 use crate::reader::Reader;
+use crate::schema::Options;
 use crate::schema::tokens::note;
 use crate::schema::{ACTIONS, Clause, Index, Part, Role, Table};
 use crate::sql::{names, quoted};
@@ -20,11 +22,12 @@ pub(crate) struct Key {
     name: Option<String>,
     parts: Vec<KeyPart>,
     rule: Rule,
+    comment: String,
 }
 
 struct KeyPart {
     column: String,
-    has_prefix: bool,
+    prefix: Option<u32>,
     is_descending: bool,
 }
 
@@ -32,6 +35,7 @@ enum Rule {
     Primary,
     Unique,
     Index,
+    Fulltext,
     Check(Box<Expr>, String),
     /// The table, its columns, and the actions.
     Foreign(Vec<String>, Vec<String>, String),
@@ -41,9 +45,14 @@ impl KeyPart {
     fn of(column: &str) -> KeyPart {
         KeyPart {
             column: column.to_owned(),
-            has_prefix: false,
+            prefix: None,
             is_descending: false,
         }
+    }
+
+    fn is_whole(&self, ty: orion_sql_types::Type) -> bool {
+        self.prefix
+            .is_none_or(|length| ty.traits.width > 0 && length >= ty.traits.width.into())
     }
 
     fn read(reader: &mut Reader) -> Result<KeyPart> {
@@ -52,27 +61,34 @@ impl KeyPart {
         }
         Ok(KeyPart {
             column: reader.name()?,
-            has_prefix: reader.sees("(") && reader.parenthesized().map(|_| true)?,
+            prefix: reader
+                .sees("(")
+                .then(|| reader.parenthesized())
+                .transpose()?
+                .and_then(|length| length.to_string().parse().ok()),
             is_descending: reader.take_any(&["ASC", "DESC"]) == Some("DESC"),
         })
     }
 }
 
-fn skip_options(reader: &mut Reader) -> Result<()> {
+/// Reads the options of an index, and returns its comment.
+fn options(reader: &mut Reader) -> Result<String> {
+    let mut comment = String::new();
     while let Some(option) = reader.take_any(&["USING", "COMMENT", "KEY_BLOCK_SIZE =", "VISIBLE"]) {
-        (option != "VISIBLE").then(|| reader.skip()).transpose()?;
+        match option {
+            "COMMENT" => comment = reader.constant()?,
+            "VISIBLE" => {}
+            _ => reader.skip()?,
+        }
     }
-    Ok(())
+    Ok(comment)
 }
 
 fn parts(reader: &mut Reader) -> Result<Vec<KeyPart>> {
-    skip_options(reader)?;
+    options(reader)?;
     reader.expect("(")?;
     let parts = reader.list(&mut KeyPart::read)?;
-    reader
-        .expect(")")
-        .and_then(|()| skip_options(reader))
-        .map(|()| parts)
+    reader.expect(")").map(|()| parts)
 }
 
 impl Key {
@@ -96,6 +112,7 @@ impl Key {
             name: None,
             parts: vec![KeyPart::of(column)],
             rule: Rule::Unique,
+            comment: String::new(),
         }
     }
 
@@ -110,6 +127,9 @@ impl Key {
         };
         let words = [
             "PRIMARY KEY",
+            "FULLTEXT KEY",
+            "FULLTEXT INDEX",
+            "FULLTEXT",
             "UNIQUE KEY",
             "UNIQUE INDEX",
             "UNIQUE",
@@ -130,7 +150,13 @@ impl Key {
                 parts(reader)?
             }
         };
+        let comment = if column.is_none() {
+            options(reader)?
+        } else {
+            String::new()
+        };
         let rule = match word {
+            _ if word.starts_with("FULLTEXT") => Rule::Fulltext,
             "PRIMARY KEY" => Rule::Primary,
             "KEY" if column.is_some() => Rule::Primary,
             "KEY" | "INDEX" => Rule::Index,
@@ -154,7 +180,12 @@ impl Key {
             }
             _ => Rule::Unique,
         };
-        Ok(Key { name, parts, rule })
+        Ok(Key {
+            name,
+            parts,
+            rule,
+            comment,
+        })
     }
 
     /// The names of its columns as the table spells them.
@@ -168,15 +199,21 @@ impl Key {
                 )
             };
             let ty = table.columns[table.position(name).ok_or_else(missing)?].ty;
+            if matches!(self.rule, Rule::Fulltext) {
+                (ty.class() == Class::Text).then_some(()).ok_or_else(|| {
+                    Error::unsupported(format_args!("a FULLTEXT index on the column '{name}'"))
+                })?;
+                continue;
+            }
             if ty.class() == Class::Json
-                || (ty.traits.name.is_some_and(|it| it.is_long()) && !part.has_prefix)
+                || (ty.traits.name.is_some_and(|it| it.is_long()) && part.prefix.is_none())
             {
                 let message =
                     format_args!("BLOB/TEXT column '{name}' used in key specification without a key length");
                 return Err(Error::new(state::KEY_WITHOUT_LENGTH, message));
             }
-            if part.has_prefix && !matches!(self.rule, Rule::Index) {
-                return Err(Error::unsupported("a unique key on a prefix of a column"));
+            if part.prefix.is_some() && matches!(self.rule, Rule::Primary) && !part.is_whole(ty) {
+                return Err(Error::unsupported("a primary key on a prefix of a column"));
             }
         }
         spelled(
@@ -187,7 +224,7 @@ impl Key {
 }
 
 fn starts_with(index: &Index, columns: &[String]) -> bool {
-    index.columns().is_some_and(|own| own.starts_with(columns))
+    !index.options.is_empty && index.columns().is_some_and(|own| own.starts_with(columns))
 }
 
 impl Change<'_> {
@@ -225,7 +262,7 @@ impl Change<'_> {
                 .unwrap_or(format!("{prefix}{}", numbers.max().unwrap_or(0) + 1))
         };
         match &key.rule {
-            Rule::Unique | Rule::Index => self.mysql_index(draft, &key, ""),
+            Rule::Unique | Rule::Index | Rule::Fulltext => self.mysql_index(draft, &key, ""),
             Rule::Primary => {
                 let (name, kind) = (Some(self.stored_key_name(draft, "", "PRIMARY")), Kind::Primary);
                 self.constrain(draft, Constraint { name, columns, kind })
@@ -283,8 +320,11 @@ impl Change<'_> {
 
     fn mysql_index(&self, draft: &mut Draft, key: &Key, mark: &str) -> Result<()> {
         let columns = key.columns(&draft.table)?;
-        let is_replaced =
-            |it: &Index| it.name.contains("~/") && it.columns().is_some_and(|own| columns.starts_with(&own));
+        let is_replaced = |it: &Index| {
+            it.name.contains("~/")
+                && !matches!(key.rule, Rule::Fulltext)
+                && it.columns().is_some_and(|own| columns.starts_with(&own))
+        };
         draft.indexes.retain(|it| !is_replaced(it));
         let is_taken = |name: &str| {
             draft
@@ -308,33 +348,84 @@ impl Change<'_> {
                     .unwrap_or_default()
             }
         };
-        let part = |(column, part): (&String, &KeyPart)| Part {
-            is_descending: part.is_descending,
-            ..Part::of_column(column)
+        let (is_unique, is_empty) = (
+            matches!(key.rule, Rule::Unique),
+            matches!(key.rule, Rule::Fulltext),
+        );
+        let mut options = Options {
+            method: if is_empty { FULLTEXT } else { "" }.to_owned(),
+            remark: key.comment.clone(),
+            is_empty,
+            ..Options::default()
         };
-        let is_unique = matches!(key.rule, Rule::Unique);
+        let part = |(position, (column, part)): (usize, (&String, &KeyPart))| {
+            let (mut own, ty) = (
+                Part::of_column(column),
+                draft.table.position(column).map(|at| draft.table.columns[at].ty),
+            );
+            if let Some((length, ty)) = part.prefix.zip(ty).filter(|(_, ty)| !part.is_whole(*ty)) {
+                options.classes.insert(position, length.to_string());
+                // Only a unique key needs the prefix itself. Queries can use an index of the whole column.
+                if is_unique {
+                    (own.sql, own.source) = (
+                        format!(
+                            "substr({}, 1, {length}) COLLATE {}",
+                            own.sql,
+                            ty.collation().unwrap_or("BINARY")
+                        ),
+                        Some(own.sql),
+                    );
+                }
+            }
+            Part {
+                is_descending: part.is_descending,
+                ..own
+            }
+        };
+        let parts = columns.iter().zip(&key.parts).enumerate().map(part).collect();
         draft.indexes.push(Index {
             name: self.stored_key_name(draft, mark, &name),
             table: draft.table.name.clone(),
             role: if is_unique { Role::Unique } else { Role::Index },
             is_unique,
-            parts: columns.iter().zip(&key.parts).map(part).collect(),
+            parts,
+            options,
             ..Index::default()
         });
         Ok(())
     }
 
-    /// `word` is KEY or UNIQUE.
+    /// `word` is KEY, UNIQUE or FULLTEXT.
     pub(crate) fn mysql_create_index(&mut self, reader: &mut Reader, word: &str) -> Result<()> {
         let name = Some(reader.name()?);
-        skip_options(reader)?;
+        options(reader)?;
         reader.expect("ON")?;
         let mut draft = self.draft(self.schema.table(&reader.path()?)?)?;
         let (parts, rule) = (
             parts(reader)?,
-            if word == "KEY" { Rule::Index } else { Rule::Unique },
+            match word {
+                "KEY" => Rule::Index,
+                "UNIQUE" => Rule::Unique,
+                _ => Rule::Fulltext,
+            },
         );
-        self.mysql_index(&mut draft, &Key { name, parts, rule }, "")?;
+        let comment = options(reader)?;
+        while reader
+            .take_any(&["ALGORITHM =", "ALGORITHM", "LOCK =", "LOCK"])
+            .is_some()
+        {
+            reader.skip()?;
+        }
+        self.mysql_index(
+            &mut draft,
+            &Key {
+                name,
+                parts,
+                rule,
+                comment,
+            },
+            "",
+        )?;
         self.redefine(draft)
     }
 

@@ -3,21 +3,29 @@
 mod alter;
 mod columns;
 mod keys;
+mod triggers;
 
-pub(crate) use columns::collated;
+pub(crate) use columns::{collated, read_type};
 
 use crate::analyze::{Analyzer, Rows};
+use crate::analyze::{Origin, Typed};
 use crate::define::drop::depends;
 use crate::define::{Change, Draft, Handler};
 use crate::mysql::DEFINITION as TAG;
 use crate::mysql::definitions::key_name;
+use crate::reader;
 use crate::reader::Reader;
 use crate::schema::tokens::note;
+use crate::schema::{Clause, Column, Rule};
 use crate::schema::{Extras, Table};
 use crate::sql::{list, quoted};
 use crate::{Counting, Effect};
+use orion_sql_types::Value;
 use orion_sql_types::mysql::{Class, Name};
 use orion_sql_types::{Error, Result, state};
+
+/// LIMIT: the views that read one another.
+const VIEWS_DEEP_MAX: usize = 61;
 
 /// The options of a table that concern only MySQL's storage.
 #[rustfmt::skip]
@@ -39,8 +47,14 @@ pub(crate) const HANDLERS: &[(&str, Handler)] = &[
     ("CREATE TEMPORARY", |_, _, _| {
         Err(Error::unsupported("a temporary table"))
     }),
-    ("CREATE", |it, reader, analyzer| {
-        it.mysql_create_view(reader, analyzer.source).map(|()| TAG)
+    ("CREATE FULLTEXT INDEX", |change, reader, _| {
+        change.mysql_create_index(reader, "FULLTEXT").map(|()| TAG)
+    }),
+    ("CREATE", |change, reader, _| {
+        change.mysql_create_other(reader).map(|()| TAG)
+    }),
+    ("DROP TRIGGER", |change, reader, _| {
+        change.mysql_drop_trigger(reader).map(|()| TAG)
     }),
     ("ALTER TABLE", |it, reader, _| it.mysql_alter(reader)),
     ("RENAME TABLE", |it, reader, _| {
@@ -50,7 +64,7 @@ pub(crate) const HANDLERS: &[(&str, Handler)] = &[
         it.mysql_drop_tables(reader).map(|()| TAG)
     }),
     ("DROP VIEW", |it, reader, _| {
-        it.drop_tables(reader, true).map(|_| TAG)
+        it.mysql_drop_views(reader).map(|()| TAG)
     }),
     ("DROP INDEX", |it, reader, _| {
         it.mysql_drop_index_on(reader).map(|()| TAG)
@@ -82,8 +96,15 @@ fn option(reader: &mut Reader, extras: &mut Extras, options: &mut Options) -> Re
     reader.take("=");
     let value = reader.constant()?;
     match name.trim_start_matches("DEFAULT ") {
-        "CHARACTER SET" | "CHARSET" => columns::check_character_set(&value)?,
-        "COLLATE" => extras.is_caseless = collated(Class::Text.ty(), &value)?.traits.is_caseless,
+        "CHARACTER SET" | "CHARSET" => {
+            columns::check_character_set(&value)?;
+            extras.collation = columns::declared_collation(&value);
+        }
+        "COLLATE" => {
+            extras.collation = columns::declared_collation(&value);
+            extras.is_caseless =
+                extras.collation != columns::BYTES && collated(Class::Text.ty(), &value)?.traits.is_caseless;
+        }
         "COMMENT" => extras.comment = value,
         "AUTO_INCREMENT" => {
             options.first_number = value.parse().ok().filter(|it| (1..=i64::MAX as u64).contains(it))
@@ -93,8 +114,23 @@ fn option(reader: &mut Reader, extras: &mut Extras, options: &mut Options) -> Re
     Ok(true)
 }
 
+/// The column of a table of this dialect that a value is.
+fn source_of<'s>(schema: &'s crate::Schema, value: &Typed) -> Option<&'s Column> {
+    let Origin::Column(oid, position) = value.origin else {
+        return None;
+    };
+    let table = schema
+        .tables
+        .values()
+        .find(|table| table.oid == oid && table.view.is_none())?;
+    table
+        .columns
+        .get(position)
+        .filter(|column| column.is_mysql() && column.ty == value.ty)
+}
+
 /// Gives a draft the columns of a query.
-fn add_columns(draft: &mut Draft, rows: &Rows, names: &[String]) -> Result<()> {
+fn add_columns(schema: &crate::Schema, draft: &mut Draft, rows: &Rows, names: &[String]) -> Result<()> {
     if !names.is_empty() && names.len() != rows.items.len() {
         return Err(Error::new(
             state::SYNTAX_ERROR,
@@ -102,6 +138,23 @@ fn add_columns(draft: &mut Draft, rows: &Rows, names: &[String]) -> Result<()> {
         ));
     }
     for (index, item) in rows.items.iter().enumerate() {
+        let own_name = names.get(index).unwrap_or(&item.name);
+        if let (None, Some(source)) = (&draft.table.view, source_of(schema, &item.value)) {
+            let mut column = Column {
+                extras: source.extras.clone(),
+                ..columns::new_column(own_name, source.ty)?
+            };
+            let default = source.clause(&Rule::Default).map(|clause| clause.body.as_str());
+            let clauses = default
+                .or(source.numbering.map(|_| "DEFAULT /*pg '0'*/ (0)"))
+                .into_iter()
+                .chain(item.value.is_never_null.then_some("NOT NULL"));
+            column
+                .clauses
+                .extend(clauses.map(|body| Clause::parse(None, body, Some(own_name))));
+            Change::push_column(draft, column)?;
+            continue;
+        }
         let mut ty = item.value.ty;
         let name = Some(ty.mysql_name())
             .filter(|it| *it != Name::Enum)
@@ -120,10 +173,18 @@ fn add_columns(draft: &mut Draft, rows: &Rows, names: &[String]) -> Result<()> {
         });
         (ty.base, ty.traits.is_collated) = (name.ty().base, false);
         ty.traits.is_coercible &= draft.table.view.is_some();
-        Change::push_column(
-            draft,
-            columns::new_column(names.get(index).unwrap_or(&item.name), ty)?,
-        )?;
+        if let (Some(Value::Text(text)), None) = (
+            item.value.value().filter(|_| ty.class() == Class::Text),
+            &draft.table.view,
+        ) && let Ok(width) = text.chars().count().try_into()
+        {
+            (ty.traits.name, ty.traits.width) = (Some(Name::Varchar), width);
+        }
+        let mut column = columns::new_column(own_name, ty)?;
+        if item.value.is_never_null && draft.table.view.is_none() {
+            crate::define::columns::require(&mut column);
+        }
+        Change::push_column(draft, column)?;
     }
     Ok(())
 }
@@ -145,7 +206,7 @@ impl Change<'_> {
         if reader.take("AS") || reader.sees("SELECT") {
             analyzer.note_effect(Effect::Writes);
             let rows = analyzer.query(&*reader.query()?)?;
-            add_columns(&mut draft, &rows, &[])?;
+            add_columns(&self.schema, &mut draft, &rows, &[])?;
             let (table, source) = (
                 draft.table.clone(),
                 analyzer.inserted_rows(&draft.table, &mut Vec::new(), rows, true)?,
@@ -177,7 +238,7 @@ impl Change<'_> {
         if options.first_number.is_some() && table.has_sequence() {
             self.restart(&table, options.first_number);
         }
-        Ok(())
+        self.translate_views_on(&table.name, 0)
     }
 
     fn mysql_create_like(&mut self, reader: &mut Reader, name: String) -> Result<()> {
@@ -204,14 +265,19 @@ impl Change<'_> {
         }
     }
 
-    fn mysql_create_view(&mut self, reader: &mut Reader, source: &str) -> Result<()> {
+    /// CREATE VIEW or CREATE TRIGGER.
+    fn mysql_create_other(&mut self, reader: &mut Reader) -> Result<()> {
         let replaces = reader.take("OR REPLACE");
         // The token decides what a client may read, so a view's definer is ignored.
         while let Some(words) = reader.take_any(&["ALGORITHM =", "DEFINER =", "SQL SECURITY"]) {
             reader.skip()?;
-            if words == "DEFINER =" && !reader.sees("SQL") && !reader.sees("VIEW") {
+            if words == "DEFINER =" && !reader.sees("SQL") && !reader.sees("VIEW") && !reader.sees("TRIGGER")
+            {
                 reader.skip()?;
             }
+        }
+        if reader.take("TRIGGER") {
+            return self.mysql_create_trigger(reader);
         }
         if !reader.take("VIEW") {
             return Err(Error::unsupported(format_args!(
@@ -221,37 +287,99 @@ impl Change<'_> {
         }
         let (name, names) = (self.schema.name_of(&reader.path()?)?, reader.names()?);
         reader.expect("AS")?;
-        let ((query, text), mut analyzer) = (reader.spelled(Reader::query)?, self.analyzer(None)?);
-        analyzer.source = source;
-        let (rows, mut draft) = (analyzer.query(&query)?, Draft::default());
-        draft.table.view = Some(Default::default());
-        add_columns(&mut draft, &rows, &names)?;
-        let sql = analyzer.statement_of(rows);
-        match self
+        let text = reader.spelled(Reader::query)?.1;
+        if self
             .schema
             .get(&name)
-            .filter(|old| replaces && old.view.is_some())
+            .is_none_or(|old| !replaces || old.view.is_none())
         {
-            None => self.check_free(&name, false)?,
-            Some(old) if let Some(view) = self.views_on(&old.name, None).first() => {
-                return Err(depends(&self.schema, &name, view));
-            }
-            Some(old) if sql.reads(&old.name) => {
-                return Err(depends(&self.schema, &name, &name));
-            }
-            Some(_) => self.step("DROP VIEW", &name, ""),
+            self.check_free(&name, false)?;
         }
-        let columns = draft
-            .table
-            .columns
-            .iter()
-            .map(|it| format!("{} {}", note(&it.ty.to_string()), quoted(&it.name)));
-        let coercible = draft.table.coercible_note();
+        self.put_view(&name, &names, &text, 0)
+    }
+
+    fn put_view(&mut self, name: &str, names: &[String], text: &str, depth: usize) -> Result<()> {
+        let (mut analyzer, mut draft) = (self.analyzer(None)?, Draft::default());
+        analyzer.source = text;
+        let rows = reader::read_in(&crate::Mysql, text, |reader| analyzer.query(&*reader.query()?))?;
+        draft.table.view = Some(Default::default());
+        add_columns(&self.schema, &mut draft, &rows, names)?;
+        let sql = analyzer.statement_of(rows);
+        if sql.reads(name) || depth == VIEWS_DEEP_MAX {
+            return Err(depends(&self.schema, name, name));
+        }
+        if self.schema.get(name).is_some() {
+            self.step("DROP VIEW", name, "");
+        }
+        let columns = list(
+            draft
+                .table
+                .columns
+                .iter()
+                .map(|column| format!("{} {}", note(&column.ty.to_string()), quoted(&column.name))),
+        );
         self.step(
             "CREATE VIEW",
-            &name,
-            &format!("{coercible}({}) AS {} {sql}", list(columns), note(&text)),
+            name,
+            &format!(
+                "{}({columns}) AS {} {sql}",
+                draft.table.coercible_note(),
+                note(text)
+            ),
         );
+        let view = Table::parse_view(name, &self.steps[self.steps.len() - 1], Vec::new());
+        self.schema.insert(view);
+        self.translate_views_on(name, depth + 1)
+    }
+
+    /// MySQL lets a view outlive what it reads, and a dump relies on that. Its translation depends on the columns of the
+    /// successor.
+    fn translate_views_on(&mut self, table: &str, depth: usize) -> Result<()> {
+        for name in self.views_on(table, None) {
+            let view = self.schema.get(&name).filter(|view| view.is_mysql());
+            if let Some((view, Some(text))) =
+                view.map(|view| (view, view.view.as_ref().and_then(|own| own.source.clone())))
+            {
+                let names = Vec::from_iter(view.columns.iter().map(|column| column.name.clone()));
+                match self.put_view(&name, &names, &text, depth) {
+                    // It waits for another one.
+                    Err(error) if error.state == state::UNDEFINED_TABLE => {}
+                    put => put?,
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn mysql_drop_views(&mut self, reader: &mut Reader) -> Result<()> {
+        let is_optional = reader.take("IF EXISTS");
+        for path in reader.list(&mut Reader::path)? {
+            let name = self.schema.name_of(&path)?;
+            let is_foreign = |view: &String| self.schema.get(view).is_some_and(|view| !view.is_mysql());
+            match self.schema.get(&name).map(|view| view.view.is_some()) {
+                Some(true) if let Some(view) = self.views_on(&name, None).into_iter().find(is_foreign) => {
+                    return Err(depends(&self.schema, &name, &view));
+                }
+                Some(true) => {
+                    self.schema.tables.remove(&name.to_ascii_lowercase());
+                    self.step("DROP VIEW", &name, "");
+                }
+                Some(false) => {
+                    return Err(Error::new(
+                        state::WRONG_OBJECT_TYPE,
+                        format_args!("'{name}' is not VIEW"),
+                    ));
+                }
+                None => self.excuse(
+                    is_optional,
+                    Error::new(
+                        state::UNKNOWN_TABLE,
+                        format_args!("Unknown table '{}.{name}'", self.schema.database()),
+                    ),
+                )?,
+            }
+        }
+        reader.cascades();
         Ok(())
     }
 
@@ -296,7 +424,7 @@ impl Change<'_> {
             );
             return Err(Error::new(state::TRUNCATE_REFERENCED, message));
         }
-        self.step("DELETE FROM", &table.name, "");
+        self.empty(&table);
         if table.has_sequence() {
             self.restart(&table, None);
         }

@@ -6,7 +6,7 @@
 
 mod rows;
 
-pub(crate) use rows::rows;
+pub(crate) use rows::{oid_of, rows};
 
 use orion_sql_types::mysql::Class;
 use orion_sql_types::{Base, Type};

@@ -50,6 +50,13 @@ const KNOWN_OIDS: [(&str, u32); 5] = [
     ("pg_constraint", 2606),
 ];
 
+/// The oid of one of the catalog's own relations.
+pub(crate) fn oid_of(name: &str) -> u32 {
+    let known = KNOWN_OIDS.iter().find(|it| it.0 == name);
+    let numbered = || FIRST_CATALOG_OID + ENTRIES.keys().take_while(|own| **own != name).count() as u32;
+    known.map_or_else(numbered, |it| it.1)
+}
+
 /// The rows of each of the [`RELATIONS`].
 pub(crate) fn rows(schema: &Schema) -> Vec<Arc<str>> {
     let mut rows = Rows {

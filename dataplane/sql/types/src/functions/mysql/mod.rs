@@ -2,5 +2,6 @@
 
 pub(super) mod jsons;
 pub(super) mod numbers;
+pub(super) mod search;
 pub(super) mod strings;
 pub(super) mod times;

@@ -32,8 +32,9 @@ pub(in crate::functions) static FUNCTIONS: &[Function] = &[
         Local(time - time.rem_euclid(10_i64.pow(6 - places))).into_value()
     }),
     // The text that sorts among dates as a datetime does.
-    strict("_my__date_key timestamp -> text", |call| match call.time(0)? {
-        time if time.time_of_day() == 0 => time.to_value(Base::Date),
+    strict("_my__date_key timestamp -> text", |call| match call.time(0) {
+        Err(_) if crate::mysql::is_zero_date(call.arguments[0]) => call.text(0)?[..10].into_value(),
+        Ok(time) if time.time_of_day() == 0 => time.to_value(Base::Date),
         time => time.into_value(),
     }),
     strict("_my__add timestamp int8 text -> any", |call| {
