@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-# The script `test` installs requirements-old-django.txt there.
-OLD_DJANGO = {"PYTHONPATH": str(Path(sys.prefix, "old-django"))}
+# The script `test` installs requirements-old-django.txt in that folder.
+OLD_DJANGO = {"PYTHONPATH": os.environ["OLD_DJANGO"]}
 
 
 @pytest.mark.parametrize(
