@@ -54,6 +54,7 @@ impl Database {
                 r#"{"database": "d", "pid": 1, "settings": {"session_authorization": "me"}}"#
             }
             Argument::TransactionTime | Argument::StatementTime => "2024-03-01 10:00:00",
+            Argument::Variable(_) | Argument::Rows(_) => panic!("only a front end has {argument:?}"),
         });
         let mut lines = Vec::new();
         for step in &plan.steps {
