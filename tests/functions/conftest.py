@@ -1,7 +1,6 @@
 import itertools
 import os
 import random
-import subprocess
 
 import psycopg
 import pytest
@@ -22,7 +21,7 @@ def rng():
 
 @pytest.fixture(scope="session")
 def ports():
-    return dict(zip(["http", "postgres", "redis", "postgis"], servers.free_ports(4), strict=True))
+    return dict(zip(["http", "postgres", "redis"], servers.free_ports(3), strict=True))
 
 
 @pytest.fixture(scope="session")
@@ -48,16 +47,10 @@ def db(server, name):
 
 
 @pytest.fixture(scope="session")
-def postgis(tmp_path_factory, ports):
-    folder, programs = tmp_path_factory.mktemp("postgis"), os.environ["POSTGRES_PROGRAMS"]
-    # PostgreSQL refuses to run as root.
-    user = ["unshare", "--user", "--map-user=1", "--map-group=1"] if os.geteuid() == 0 else []
-    options = ["--username", "test", "--locale", "C", "--encoding", "UTF8", "--no-sync"]
-    subprocess.run([*user, f"{programs}/initdb", "--pgdata", folder / "data", *options], check=True, capture_output=True)
-    options = ["-h", "127.0.0.1", "-p", str(ports["postgis"]), "-k", "", "-F", "-c", "jit=off", "-c", "TimeZone=UTC"]
-    with servers.running([*user, f"{programs}/postgres", "-D", folder / "data", *options], folder / "log"):
-        url = f"postgresql://test@127.0.0.1:{ports['postgis']}"
-        with servers.eventually(lambda: psycopg.connect(f"{url}/postgres", autocommit=True)) as admin:
+def postgis(tmp_path_factory):
+    with servers.postgres(os.environ["POSTGRES_PROGRAMS"], tmp_path_factory.mktemp("postgis")) as port:
+        url = f"postgresql://test@127.0.0.1:{port}"
+        with psycopg.connect(f"{url}/postgres", autocommit=True) as admin:
             yield url, admin
 
 

@@ -52,6 +52,38 @@ def running(command, log):
 
 
 @contextlib.contextmanager
+def postgres(programs, folder):
+    """A real PostgreSQL in the C locale, with the user `test`. Yields its port."""
+    (port,) = free_ports(1)
+    # PostgreSQL refuses to run as root.
+    user = ["unshare", "--user", "--map-user=1", "--map-group=1"] if os.geteuid() == 0 else []
+    options = ["--pgdata", folder / "data", "--username", "test", "--locale", "C", "--encoding", "UTF8", "--no-sync"]
+    subprocess.run([*user, f"{programs}/initdb", *options], check=True, capture_output=True)
+    address = ["-h", "127.0.0.1", "-p", str(port)]
+    options = ["-D", folder / "data", *address, "-k", "", "-F", "-c", "jit=off", "-c", "TimeZone=UTC"]
+    with running([*user, f"{programs}/postgres", *options], folder / "log"):
+        eventually(lambda: subprocess.run([f"{programs}/pg_isready", "-q", "-U", "test", *address], check=True))
+        yield port
+
+
+@contextlib.contextmanager
+def mysql(programs, folder):
+    """A real MySQL, with the user `root`. Yields its port."""
+    (port,) = free_ports(1)
+    common = [f"{programs}/mysqld", "--no-defaults", f"--datadir={folder}/data", "--user=root", "--skip-log-bin"]
+    subprocess.run([*common, "--initialize-insecure"], check=True, capture_output=True)
+    address = ["--bind-address=127.0.0.1", f"--port={port}", f"--socket={folder}/socket", "--mysqlx=OFF"]
+    with running([*common, *address, "--default-time-zone=+00:00"], folder / "log") as process:
+        try:
+            ping = [f"{programs}/mysqladmin", "--no-defaults", "-h127.0.0.1", f"-P{port}", "-uroot", "ping"]
+            eventually(lambda: subprocess.run(ping, check=True, capture_output=True))
+            yield port
+        finally:
+            # MySQL ignores SIGINT.
+            process.terminate()
+
+
+@contextlib.contextmanager
 def orion(folder, port, *lines, access=None):
     folder.mkdir(exist_ok=True)
     config = [f"data_dir: {folder}/data", f"listen: 127.0.0.1:{port}", "log: {filter: warn}", *lines]

@@ -3,7 +3,6 @@ import ipaddress
 import itertools
 import os
 import pathlib
-import subprocess
 import types
 
 import pymysql
@@ -23,14 +22,8 @@ TOKEN = "a-token-as-long-as-a-jwt-" * 20
 @pytest.fixture(scope="session")
 def mysql(tmp_path_factory):
     """The port of a real MySQL."""
-    folder, (port,) = tmp_path_factory.mktemp("mysql"), servers.free_ports(1)
-    common = [PROGRAMS / "mysqld", "--no-defaults", f"--datadir={folder}/data", "--user=root", "--skip-log-bin"]
-    subprocess.run([*common, "--initialize-insecure"], check=True, capture_output=True)
-    own = ["--bind-address=127.0.0.1", f"--port={port}", f"--socket={folder}/socket", "--mysqlx=OFF", "--default-time-zone=+00:00"]
-    with servers.running(common + own, folder / "log") as process:
-        servers.eventually(lambda: pymysql.connect(host="127.0.0.1", port=port, user="root").close())
+    with servers.mysql(PROGRAMS, tmp_path_factory.mktemp("mysql")) as port:
         yield port
-        process.terminate()
 
 
 @pytest.fixture(scope="session")
