@@ -12,6 +12,11 @@ mod front_ends;
 mod live;
 mod other_wings;
 mod routes;
+#[cfg(any(feature = "mysql", feature = "postgres"))]
+mod scratch;
+
+#[cfg(any(feature = "mysql", feature = "postgres"))]
+pub(crate) use scratch::Scratch;
 
 use crate::config::{self, Config, Live};
 use front_ends::{FrontEnds, Listeners};

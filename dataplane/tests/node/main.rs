@@ -48,6 +48,7 @@ mod running;
 #[path = "../support/s3.rs"]
 #[allow(dead_code, reason = "shared with the S3 tests")]
 mod s3;
+mod server_dumps;
 mod telemetry;
 mod tls;
 mod warm_restart;

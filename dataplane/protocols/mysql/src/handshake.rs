@@ -49,7 +49,7 @@ const FAST_SUCCESS: [u8; 2] = [1, 3];
 const FULL_AUTHENTICATION: [u8; 2] = [1, 4];
 
 /// What stays the same when the client changes its user.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub(crate) struct Handshake {
     pub id: i32,
     pub capabilities: u32,

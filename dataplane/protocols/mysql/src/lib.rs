@@ -2,7 +2,7 @@
 //!
 //! - `wire` reads and writes packets, and `handshake` negotiates TLS and logs the client in.
 //! - `connection` handles the commands, and `prepared` holds prepared statements and decodes their
-//!   parameters.
+//!   parameters. `local` is a connection without a socket.
 //! - `executor` keeps the transaction state, the named locks and the `variables`, and runs statements on a
 //!   stream of `orion-sql-executor`.
 //! - `rows` encodes results, `counts` computes what an OK packet reports, and `error` has MySQL's error
@@ -17,10 +17,13 @@ mod executor;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzzing;
 mod handshake;
+mod local;
 mod prepared;
 mod rows;
 mod variables;
 mod wire;
+
+pub use local::LocalConnection;
 
 use futures::future::BoxFuture;
 use orion_listener::{Protocol, Socket};

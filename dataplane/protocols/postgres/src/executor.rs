@@ -15,6 +15,7 @@ use crate::typed::{Belief, Call, Cursors, Named, Numbers};
 use crate::values::Kind;
 use orion_api::Value;
 use orion_api::hrana::Statement;
+use orion_session::{Gateway, Login};
 use orion_sql_executor::{Options, Savepoint, Stream, now_micros};
 use pgwire::messages::response::TransactionStatus;
 use std::sync::Arc;
@@ -65,6 +66,7 @@ pub(crate) struct Executor {
     pub belief: Belief,
     pub cursors: Cursors,
     pub actions: Arc<orion_actions::Server>,
+    gateway: Gateway,
     pub advisory: Advisory,
     pub channels: Channels,
     pub numbers: Numbers,
@@ -94,14 +96,15 @@ impl Executor {
         stream: Stream,
         settings: Settings,
         belief: Belief,
-        actions: Arc<orion_actions::Server>,
+        server: &crate::Server,
     ) -> Executor {
         Executor {
             stream,
             settings,
             belief,
             cursors: Cursors::default(),
-            actions,
+            actions: Arc::clone(&server.actions),
+            gateway: server.gateway.clone(),
             advisory: Advisory::default(),
             channels: Channels::default(),
             began_at: None,
@@ -259,6 +262,7 @@ impl Executor {
                 self.numbers = Numbers::default();
                 self.advisory.release(|_| true).await;
             }
+            Command::CreateDatabase(name) => return Err(self.refuse_database(name).await),
             Command::Listen(channel) => self.listen(channel).await?,
             Command::Unlisten(channel) => self.channels.unlisten(channel.clone()),
             Command::Notify(channel, payload) => self.notify(channel, payload).await?,
@@ -276,6 +280,20 @@ impl Executor {
             | Command::Query(_) => {}
         }
         Ok(output)
+    }
+
+    /// Installers create their database, and go on if the error says that it exists.
+    async fn refuse_database(&self, name: &str) -> Error {
+        let login = Login {
+            protocol: "PostgreSQL",
+            database: Some(name),
+            token: self.stream.session().caller().token.as_deref(),
+            address: None,
+        };
+        match self.gateway.log_in(login).await {
+            Ok(_) => Error::new(state::DUPLICATE_DATABASE, format!("database \"{name}\" already exists")),
+            Err(_) => Error::unsupported("CREATE DATABASE is not supported; run `orion db create`"),
+        }
     }
 
     /// Checks the token and the block before rows of an earlier statement are sent.
@@ -438,7 +456,7 @@ impl Executor {
         };
         let declared: Vec<_> = parameters
             .iter()
-            .map(|kind| orion_sql_types::Type::of_oid(kind.as_ref()?.info().oid))
+            .map(|kind| kind.map(Kind::ty))
             .collect();
         let translation = self.translate(
             Call {

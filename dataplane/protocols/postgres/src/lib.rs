@@ -2,6 +2,7 @@
 //!
 //! - `wire` reads and writes messages, and `startup` negotiates TLS and logs the client in.
 //! - `connection` handles simple and extended queries. `prepared` holds their statements and portals.
+//!   `local` is a connection without a socket.
 //! - `sql` classifies a statement. In SQLite's dialect it also translates the PostgreSQL syntax that drivers
 //!   generate, and infers types. `typed` runs PostgreSQL's dialect, and `copy` its COPY.
 //! - `executor` keeps the transaction state and the `settings`. It runs statements on a stream of
@@ -23,6 +24,7 @@ mod error;
 mod executor;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzzing;
+mod local;
 mod prepared;
 mod rows;
 mod settings;
@@ -31,6 +33,8 @@ mod startup;
 mod typed;
 mod values;
 mod wire;
+
+pub use local::LocalConnection;
 
 use error::{Error, state};
 use futures::future::BoxFuture;

@@ -91,7 +91,7 @@ pub(crate) async fn log_in(wire: &mut Wire, startup: Startup, server: &Server) -
         Stream::new(session, registration),
         settings,
         belief,
-        Arc::clone(&server.actions),
+        server,
     ))
 }
 

@@ -121,7 +121,7 @@ enum Command {
         /// The name of the database.
         name: DatabaseName,
     },
-    /// Create a database from an SQLite file, an SQL dump or a CSV file.
+    /// Create a database from an SQLite file, a dump of SQLite, PostgreSQL or MySQL, or a CSV file.
     ///
     /// An SQLite file is uploaded page by page. A dump or a CSV file is first converted to a temporary SQLite
     /// file on this machine. An object is first downloaded, with the credentials, region and endpoint from

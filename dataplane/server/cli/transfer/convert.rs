@@ -3,6 +3,7 @@
 //! That way neither has the limits of a transaction on the server.
 
 use super::Source;
+use super::origin::{self, Origin};
 use crate::cli::csv_file::{CsvFile, CsvOptions};
 use crate::cli::input::Script;
 use crate::cli::shell::END_OF_A_DAMAGED_DUMP;
@@ -21,19 +22,33 @@ const SQLITE_HEADER: &[u8] = b"SQLite format 3\0";
 pub(super) enum FileKind {
     Sqlite,
     Script,
+    Dump(Origin),
     Csv,
 }
 
 impl FileKind {
     pub(super) fn of(source: &Source) -> anyhow::Result<FileKind> {
+        let kind = FileKind::by_content(source)?;
+        ensure!(
+            !source.skip_unsupported || matches!(kind, FileKind::Dump(_)),
+            "it is not a dump of PostgreSQL or MySQL, so --skip-unsupported does not apply"
+        );
+        Ok(kind)
+    }
+
+    fn by_content(source: &Source) -> anyhow::Result<FileKind> {
         let mut head = Vec::new();
-        File::open(&source.file)?
-            .take(SQLITE_HEADER.len() as u64)
-            .read_to_end(&mut head)?;
+        let read = File::open(&source.file)?
+            .take(origin::HEAD_BYTES)
+            .read_to_end(&mut head);
+        let is_plain = origin::check_plain(&source.file, &head);
+        if let Err(error) = read {
+            return is_plain.and(Err(error.into()));
+        }
         let extension = source.file.extension().unwrap_or_default().to_ascii_lowercase();
         let has_csv_options = source.table.is_some() || source.csv != CsvOptions::default();
         Ok(match extension.to_str().unwrap_or_default() {
-            _ if head == SQLITE_HEADER => {
+            _ if head.starts_with(SQLITE_HEADER) => {
                 ensure!(
                     !has_csv_options,
                     "it is an SQLite file, so the CSV options do not apply"
@@ -42,6 +57,15 @@ impl FileKind {
             }
             _ if has_csv_options => FileKind::Csv,
             "csv" | "tsv" | "tab" => FileKind::Csv,
+            _ if let Err(error) = is_plain => return Err(error),
+            _ if let Some(origin) = Origin::of(&head) => {
+                crate::wings::require(origin.wing()).map_err(anyhow::Error::msg)?;
+                ensure!(
+                    source.file.is_file(),
+                    "it is a pipe\nhelp: write the dump to a file, and import that"
+                );
+                FileKind::Dump(origin)
+            }
             "sql" | "dump" => FileKind::Script,
             _ if head.is_empty() => FileKind::Sqlite,
             _ => bail!(
@@ -62,7 +86,7 @@ pub(super) async fn to_sqlite(kind: FileKind, source: &Source) -> anyhow::Result
         database.authorizer(Some(no_other_files))?;
         match kind {
             FileKind::Csv => load_csv(&database, &source),
-            FileKind::Script | FileKind::Sqlite => load_script(&database, &source),
+            FileKind::Script | FileKind::Sqlite | FileKind::Dump(_) => load_script(&database, &source),
         }
     });
     loaded.await?.map(|()| path)

@@ -1,16 +1,19 @@
 //! `orion db import` and `orion db export`: databases from files, and to them.
 //!
 //! An SQLite file is uploaded page for page (`pages`). A CSV file or an SQL script is first loaded into a
-//! temporary SQLite file (`convert`). Where the server cannot take pages, the rows are sent as SQL
-//! (`replay`). An object in a bucket passes through a temporary file in both directions (`object`). An export can
-//! also go to Parquet or Iceberg (`datasets`).
+//! temporary SQLite file (`convert`), and so is a `dump` whose `origin` is PostgreSQL or MySQL. Where the server
+//! cannot take pages, the rows are sent as SQL (`replay`). An object in a bucket passes through a temporary file in
+//! both directions (`object`). An export can also go to Parquet or Iceberg (`datasets`).
 
 mod convert;
 #[cfg(feature = "lake")]
 mod datasets;
+#[cfg(any(feature = "mysql", feature = "postgres"))]
+mod dump;
 mod export;
 mod formats;
 mod object;
+mod origin;
 mod pages;
 mod replay;
 
@@ -19,9 +22,10 @@ use anyhow::Context;
 use convert::FileKind;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use object::Object;
-use orion_api::Kind;
 use orion_api::admin::{CreateDatabase, Database};
 use orion_api::client::{Client, Error};
+use orion_api::{GroupName, Kind};
+use orion_core::entry::ROUTINE_FORMAT;
 use orion_core::signals::Signals;
 use pages::Outcome;
 use std::io::Write;
@@ -37,12 +41,16 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// What to import, and how.
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct Source {
-    /// The file to import: an SQLite database, which may be in use, an SQL dump (.sql) or a CSV file (.csv,
-    /// .tsv). It can be the s3://, gs:// or az:// URL of an object.
+    /// The file to import: an SQLite database, which may be in use, an SQL script for SQLite (.sql), a plain
+    /// dump of pg_dump, mysqldump or mariadb-dump, or a CSV file (.csv, .tsv). It can be the s3://, gs:// or az:// URL
+    /// of an object.
     file: PathBuf,
     /// Send the rows as SQL statements instead of copying pages. This is slower, and rebuilds all indexes.
     #[arg(long)]
     as_sql: bool,
+    /// PostgreSQL and MySQL only: import a dump without the objects that are not supported, and list those.
+    #[arg(long)]
+    skip_unsupported: bool,
     /// CSV only: the name of the table to create [default: the file's name without its extension].
     #[arg(long)]
     table: Option<String>,
@@ -94,6 +102,13 @@ async fn import_file(
 ) -> anyhow::Result<Database> {
     let converted = match kind {
         FileKind::Sqlite => None,
+        #[cfg(any(feature = "mysql", feature = "postgres"))]
+        FileKind::Dump(origin) => {
+            // The conversion can take long.
+            check_absent(client, &database).await.with_context(unreadable)?;
+            let converted = dump::to_sqlite(origin, source, &database.name, &mut signals).await;
+            Some(converted.with_context(unreadable)?)
+        }
         _ => Some(
             signals
                 .unless(convert::to_sqlite(kind, source))
@@ -103,7 +118,7 @@ async fn import_file(
     };
     let path = converted.as_deref().unwrap_or(&source.file);
     if !source.as_sql {
-        match pages::import(client, &database, path, &mut signals)
+        match pages::import(client, &database, path, kind, &mut signals)
             .await
             .with_context(unreadable)?
         {
@@ -113,7 +128,35 @@ async fn import_file(
             }
         }
     }
-    replay::import(client, database, path, &mut signals).await
+    replay::import(client, database, path, kind, &mut signals).await
+}
+
+/// Fails early if the name is taken. Only the import itself can decide that for certain.
+#[cfg(any(feature = "mysql", feature = "postgres"))]
+async fn check_absent(client: &Client, database: &CreateDatabase) -> anyhow::Result<()> {
+    let name = &database.name;
+    let is_taken = client
+        .get_database(name)
+        .await
+        .is_ok_and(|found| found.deleted_at_ms.is_none());
+    anyhow::ensure!(!is_taken, "database {name} already exists");
+    Ok(())
+}
+
+/// Fails if members of the group might not know the definitions of such a file. The server does not look at the
+/// definitions in the pages that it gets.
+async fn check_format(client: &Client, group: &GroupName, kind: FileKind) -> anyhow::Result<()> {
+    if let FileKind::Dump(_) = kind {
+        let level = repeated(async || client.get_group(group).await)
+            .await?
+            .format_level;
+        anyhow::ensure!(
+            level >= ROUTINE_FORMAT,
+            "a dump of PostgreSQL or MySQL needs format level {ROUTINE_FORMAT}, and group {group} has level {level}\n\
+             help: upgrade all members of the group, and finalize the upgrade"
+        );
+    }
+    Ok(())
 }
 
 /// Like [`Signals::unless`], with an error that a caller can tell from a failure of `work`.

@@ -1,6 +1,6 @@
 //! Uploads an SQLite file page for page, and follows the import to its end.
 
-use super::{byte_progress, repeated};
+use super::{FileKind, byte_progress, check_format, repeated};
 use anyhow::{Context, anyhow};
 use bytes::Bytes;
 use futures::{TryStreamExt, stream};
@@ -93,6 +93,7 @@ pub(super) async fn import(
     client: &Client,
     database: &CreateDatabase,
     path: &Path,
+    kind: FileKind,
     signals: &mut Signals,
 ) -> anyhow::Result<Outcome> {
     let path = path.to_owned();
@@ -115,7 +116,11 @@ pub(super) async fn import(
             }
             started => started?,
         };
-        let Err(error) = signals.unless(upload_and_wait(client, &import, &snapshot)).await else {
+        let upload = async {
+            check_format(client, &import.group, kind).await?;
+            upload_and_wait(client, &import, &snapshot).await
+        };
+        let Err(error) = signals.unless(upload).await else {
             let made = created_by(client, &import, database).await?;
             return Ok(Outcome::Imported(
                 made.context("the database was dropped meanwhile")?,

@@ -10,7 +10,7 @@ use orion_api::hrana::{Outcome, PipelineRequest, Request};
 use tokio::sync::mpsc;
 use uuid::Uuid;
 
-use super::{byte_progress, repeated};
+use super::{FileKind, byte_progress, check_format, repeated};
 use orion_core::signals::Signals;
 use orion_sqlite::sql;
 
@@ -23,6 +23,7 @@ pub(super) async fn import(
     client: &Client,
     mut request: CreateDatabase,
     path: &Path,
+    kind: FileKind,
     signals: &mut Signals,
 ) -> anyhow::Result<Database> {
     let operation = Uuid::new_v4();
@@ -32,7 +33,11 @@ pub(super) async fn import(
         .get_or_insert_with(|| operation.to_string());
     let made = repeated(async || client.create_database(&request).await).await?;
     let database = client.with_database(made.name.as_str());
-    if let Err(error) = signals.unless(fill(&database, &made, path, operation)).await {
+    let filled = async {
+        check_format(client, &made.group, kind).await?;
+        fill(&database, &made, path, operation).await
+    };
+    if let Err(error) = signals.unless(filled).await {
         let dropped = repeated(async || client.drop_database_by_id(&made.name, made.id).await).await;
         return Err(match dropped {
             Ok(_) => error.context("nothing was imported"),

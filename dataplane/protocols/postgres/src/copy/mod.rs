@@ -2,27 +2,23 @@
 //!
 //! COPY FROM inserts its rows in batches within one transaction, so it stores all of them or none.
 
+mod insertion;
 mod read;
 mod write;
 
+pub(crate) use insertion::Insertion;
 pub(crate) use read::Rows;
 
 use crate::error::{Error, state};
 use crate::executor::Executor;
 use crate::rows::Output;
-use crate::typed::Call;
 use crate::wire::Wire;
-use bytes::Bytes;
-use orion_sql_compiler::{Copy, CopyFormat};
+use orion_sql_compiler::CopyFormat;
 use pgwire::messages::PgWireFrontendMessage as Received;
 use pgwire::messages::copy::{CopyData, CopyDone, CopyInResponse, CopyOutResponse};
 
 /// The start of the binary format, before its flags and the length of its extension.
 const SIGNATURE: &[u8] = b"PGCOPY\n\xff\r\n\0";
-
-/// A batch is inserted when it has this many rows or bytes.
-const BATCH_ROWS: usize = 256;
-const BATCH_BYTES: usize = 1 << 20;
 
 /// Exchanges the data if `output` is that of a COPY, and leaves its count there.
 pub(crate) async fn exchange(
@@ -47,7 +43,8 @@ pub(crate) async fn exchange(
         wire.put(&CopyInResponse::new(format, count, formats))?;
         wire.flush().await?;
         let rows = Rows::new(copy, columns, wire.socket.bytes_max());
-        output.result.affected_row_count = Box::pin(receive(wire, executor, insert, copy, rows)).await?;
+        let insertion = Insertion::new(insert, copy, rows);
+        output.result.affected_row_count = Box::pin(receive(wire, executor, insertion)).await?;
         return Ok(());
     }
     wire.put(&CopyOutResponse::new(format, count, formats))?;
@@ -73,65 +70,20 @@ pub(crate) async fn exchange(
 async fn receive(
     wire: &mut Wire,
     executor: &mut Executor,
-    insert: &str,
-    copy: &Copy,
-    mut rows: Rows<'_>,
+    mut insertion: Insertion<'_>,
 ) -> Result<u64, Error> {
-    let formats = [i16::from(copy.format == CopyFormat::Binary)];
-    let (mut batch, mut lines, mut bytes, mut count) = (Vec::new(), Vec::new(), 0, 0);
     loop {
-        let is_done = match wire.receive().await? {
-            Received::CopyData(message) => {
-                rows.push(&message.data);
-                false
-            }
-            Received::CopyDone(_) => true,
+        match wire.receive().await? {
+            Received::CopyData(message) => insertion.push(executor, &message.data).await?,
+            Received::CopyDone(_) => return insertion.finish(executor).await,
             Received::CopyFail(message) => {
                 return Err(Error::new(
                     state::QUERY_CANCELED,
                     format!("COPY from stdin failed: {}", message.message),
                 ));
             }
-            Received::Flush(_) | Received::Sync(_) => continue,
+            Received::Flush(_) | Received::Sync(_) => {}
             _ => return Err(Error::protocol("unexpected message during COPY from stdin")),
-        };
-        loop {
-            let row = rows
-                .next(is_done)
-                .map_err(|error| at_line(error, rows.line() + 1))?;
-            let is_drained = row.is_none();
-            if let Some(row) = row {
-                bytes += row.iter().flatten().map(Bytes::len).sum::<usize>();
-                batch.push(row);
-                lines.push(rows.line());
-            }
-            if batch.len() == BATCH_ROWS
-                || bytes >= BATCH_BYTES
-                || (is_drained && is_done && !batch.is_empty())
-            {
-                let call = Call {
-                    rows: &batch,
-                    formats: &formats,
-                    ..Call::of(insert)
-                };
-                let inserted = executor.run_typed(call, false).await;
-                inserted.map_err(|error| {
-                    let line = lines.get(error.step).copied().unwrap_or_default();
-                    at_line(error, line)
-                })?;
-                count += batch.len() as u64;
-                (batch, lines, bytes) = (Vec::new(), Vec::new(), 0);
-            }
-            match is_drained {
-                true if is_done => return Ok(count),
-                true => break,
-                false => {}
-            }
         }
     }
-}
-
-fn at_line(mut error: Error, line: u64) -> Error {
-    error.details.push((b'W', format!("COPY, line {line}")));
-    error
 }

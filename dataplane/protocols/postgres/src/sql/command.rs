@@ -57,6 +57,7 @@ pub(crate) enum Command {
     DiscardAll,
     CloseAll,
     Close(String),
+    CreateDatabase(String),
     Listen(String),
     /// `None` means all channels.
     Unlisten(Option<String>),
@@ -107,6 +108,7 @@ impl Command {
             Command::Deallocate(_) => "DEALLOCATE",
             Command::DiscardAll => "DISCARD ALL",
             Command::CloseAll => "CLOSE CURSOR ALL",
+            Command::CreateDatabase(_) => "CREATE DATABASE",
             Command::Listen(_) => "LISTEN",
             Command::Unlisten(_) => "UNLISTEN",
             Command::Notify(..) => "NOTIFY",
@@ -176,6 +178,7 @@ pub(super) fn parse(
         }
         "DISCARD" if take(rest, &["ALL"]) => Command::DiscardAll,
         "CLOSE" if take(rest, &["ALL"]) => Command::CloseAll,
+        "CREATE" if take(rest, &["DATABASE"]) => return identifier(rest).map(Command::CreateDatabase),
         "LISTEN" => Command::Listen(identifier(rest)?),
         "UNLISTEN" => Command::Unlisten((!take(rest, &["*"])).then(|| identifier(rest)).transpose()?),
         "NOTIFY" => Command::Notify(identifier(rest)?, payload(rest)?),

@@ -77,6 +77,9 @@ impl<'a> Script<'a> {
             Dialect::Sqlite => {
                 let mut statements = Statements::new(self.0);
                 let nodes = statements.next().transpose()?.unwrap_or_default();
+                if crate::catalog::is_for_translator(&nodes) {
+                    return self.next_typed();
+                }
                 self.0 = statements.rest();
                 command::parse(&nodes, parameters, dialect)
             }
@@ -123,7 +126,8 @@ impl<'a> Script<'a> {
         if (is(0, "PREPARE") && !is(1, "TRANSACTION")) || is(0, "EXECUTE") {
             return named(&text[words[0].1..], is(0, "PREPARE"));
         }
-        if CONTROL.iter().any(|word| is(0, word)) && !is(1, "CONSTRAINTS") {
+        let is_control = CONTROL.iter().any(|word| is(0, word)) && !is(1, "CONSTRAINTS");
+        if is_control || (is(0, "CREATE") && is(1, "DATABASE")) {
             return command::parse(
                 &Statements::new(text).next().transpose()?.unwrap_or_default(),
                 &[],
