@@ -5,60 +5,99 @@
 
 use super::scope::Scope;
 use super::{Analyzer, Destination, Typed};
+use crate::postgres::extensions::{self, Extension};
 use crate::reader::{self, Reader};
-use crate::schema::{PUBLIC, Schema, Table};
+use crate::schema::{Schema, Table};
 use crate::sql::string;
 use orion_sql_types::functions::quote_identifier;
 use orion_sql_types::{Result, Zone};
-use sqlparser::ast::{DataType, ObjectName};
+use sqlparser::ast::{ArrayElemTypeDef, DataType, ObjectName};
 use sqlparser::tokenizer::{Location, Span};
 
+/// An object that a text names.
 pub(super) struct Named {
-    span: Span,
-    name: String,
+    /// Where the name stands, unless it has its schema already.
+    span: Option<Span>,
+    object: Object,
     is_literal: bool,
 }
 
+enum Object {
+    /// The oid and the name in SQLite of a relation, a type or a routine.
+    Defined(u32, String),
+    /// A function or a type of this extension.
+    Extended(&'static Extension),
+}
+
 impl Analyzer<'_> {
-    fn note(&mut self, span: Span, name: &str, is_literal: bool) {
-        if self.expansion.is_none() && span.start.line > 0 {
+    fn note(&mut self, span: Option<Span>, object: Object, is_literal: bool) {
+        if self.expansion.is_none() && self.destination == Destination::Schema {
+            let span = span.filter(|span| span.start.line > 0);
             self.named.push(Named {
                 span,
-                name: name.to_owned(),
+                object,
                 is_literal,
             });
         }
     }
 
-    pub(crate) fn note_name(&mut self, written: &ObjectName, name: &str) {
-        if let [only] = &written.0[..]
-            && let Some(ident) = only.as_ident()
-        {
-            self.note(ident.span, name, false);
-        }
+    fn note_written(&mut self, written: &ObjectName, object: Object) {
+        let only = written.0.first().filter(|_| written.0.len() == 1);
+        self.note(only.and_then(|only| Some(only.as_ident()?.span)), object, false);
     }
 
-    pub(crate) fn note_literal(&mut self, span: Span, name: &str) {
-        self.note(span, name, true);
+    pub(crate) fn note_name(&mut self, written: &ObjectName, oid: u32, name: &str) {
+        self.note_written(written, Object::Defined(oid, name.to_owned()));
+    }
+
+    pub(crate) fn note_extension(&mut self, written: &ObjectName, extension: &'static Extension) {
+        self.note_written(written, Object::Extended(extension));
+    }
+
+    pub(crate) fn note_literal(&mut self, span: Span, oid: u32, name: &str) {
+        self.note(Some(span), Object::Defined(oid, name.to_owned()), true);
     }
 
     pub(crate) fn note_type(&mut self, data_type: &DataType) {
         match data_type {
-            DataType::Array(sqlparser::ast::ArrayElemTypeDef::SquareBracket(element, _)) => {
+            DataType::Array(ArrayElemTypeDef::SquareBracket(element, _) | ArrayElemTypeDef::Qualified(element, _)) => {
                 self.note_type(element)
             }
             DataType::Custom(written, _) => {
-                let defined = self
-                    .schema
+                let schema = self.schema;
+                if let Some((oid, name)) = schema
                     .user_type(&reader::parts_of(written))
-                    .and_then(|ty| ty.identity());
-                let is_extended = matches!(reader::type_of(data_type), Ok(ty) if ty.base.is_shape() || ty.base == orion_sql_types::Base::Citext);
-                if let Some(name) = defined.map(|(_, name)| name).or(is_extended.then_some("")) {
-                    self.note_name(written, name);
+                    .and_then(|ty| ty.identity())
+                {
+                    self.note_name(written, oid, name);
+                } else if let Some(extension) = schema
+                    .type_of(data_type)
+                    .ok()
+                    .and_then(|(ty, _)| extensions::of_type(ty.base))
+                {
+                    self.note_extension(written, extension);
                 }
             }
             _ => {}
         }
+    }
+
+    /// The oids of the objects that the analyzed definitions name.
+    pub(crate) fn used_oids(&self) -> Vec<u32> {
+        let oid = |named: &Named| match named.object {
+            Object::Defined(oid, _) => Some(oid),
+            Object::Extended(_) => None,
+        };
+        self.named.iter().filter_map(oid).collect()
+    }
+
+    /// The extensions whose functions and types they name.
+    pub(crate) fn used_extensions(&self) -> Vec<&'static str> {
+        let name = |named: &Named| match named.object {
+            Object::Defined(..) => None,
+            Object::Extended(extension) => Some(extension.name),
+        };
+        self.named.iter().filter_map(name).collect()
     }
 
     /// Runs `work` on a stored text, which sees nothing of the statement.
@@ -120,30 +159,32 @@ pub(crate) fn qualified(
             false => analyzer.expr(&text.expr()?).map(drop),
         }
     });
-    let mut named = std::mem::take(&mut analyzer.named);
-    named.sort_by_key(|name| std::cmp::Reverse(name.span.start));
-    named.dedup_by_key(|name| name.span.start);
+    let mut named = Vec::from_iter(
+        analyzer
+            .named
+            .iter()
+            .filter_map(|named| Some((named.span?, named))),
+    );
+    named.sort_by_key(|(span, _)| std::cmp::Reverse(span.start));
+    named.dedup_by_key(|(span, _)| span.start);
     let mut text = source.to_owned();
-    for Named {
+    for (
         span,
-        name,
-        is_literal,
-    } in named
+        Named {
+            object, is_literal, ..
+        },
+    ) in named
     {
-        let (start, schema) = (
-            offset(source, span.start),
-            if name.is_empty() {
-                PUBLIC
-            } else {
-                writer.split(&name).0
-            },
-        );
-        if is_literal {
-            text.replace_range(
-                start..offset(source, span.end),
-                &string(&reader.shown_path(&name)),
-            );
-        } else if !reader.shows(schema) {
+        let start = offset(source, span.start);
+        let hidden = match object {
+            Object::Defined(_, name) if *is_literal => {
+                text.replace_range(start..offset(source, span.end), &string(&reader.shown_path(name)));
+                None
+            }
+            Object::Defined(_, name) => Some(writer.split(name).0).filter(|schema| !reader.shows(schema)),
+            Object::Extended(extension) => reader.hidden_schema(extension),
+        };
+        if let Some(schema) = hidden {
             text.insert_str(start, &format!("{}.", quote_identifier(schema)));
         }
     }

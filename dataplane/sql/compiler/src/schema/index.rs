@@ -26,6 +26,9 @@ pub(crate) struct Options {
     pub included: Vec<String>,
     /// What follows the parts, by their positions: an operator class, or in MySQL's dialect the length of a prefix.
     pub classes: BTreeMap<usize, String>,
+    /// The collations that parts name, by their positions.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub collations: BTreeMap<usize, String>,
     /// The positions of the parts whose NULLs are at the unusual end.
     pub reversed_nulls: Vec<usize>,
     /// The parameters of storage, or in MySQL's dialect the comment.

@@ -1,12 +1,19 @@
-//! `pg_catalog` and `information_schema`, as far as drivers and tools read them.
+//! `pg_catalog` and `information_schema`, as far as drivers, ORMs, psql and pg_dump read them.
 //!
-//! `rows` turns a [`Schema`](crate::Schema) into a few private relations. The SQL files define PostgreSQL's
-//! relations over those, in PostgreSQL's dialect. Nothing is created in the database: the rows are an
-//! argument of the statement, and each relation that it uses becomes one of its common table expressions.
+//! `rows` turns a [`Schema`](crate::Schema) into the relations of `relations.txt`. The SQL files define the other
+//! relations over those, in PostgreSQL's dialect. Nothing is created in the database: the rows are an argument
+//! of the statement, and each relation that it uses becomes one of its common table expressions.
 
+mod built_in;
+mod expressions;
+mod indexes;
+mod routines;
 mod rows;
+mod tables;
+mod text;
+mod types;
 
-pub(crate) use rows::{oid_of, rows};
+pub(crate) use rows::rows;
 
 use orion_sql_types::mysql::Class;
 use orion_sql_types::{Base, Type};
@@ -15,6 +22,39 @@ use std::sync::LazyLock;
 
 const CATALOG: &str = "pg_catalog";
 const INFORMATION: &str = "information_schema";
+
+const TYPE: u32 = 1247;
+const PROC: u32 = 1255;
+const CLASS: u32 = 1259;
+const ATTRDEF: u32 = 2604;
+const CONSTRAINT: u32 = 2606;
+const NAMESPACE: u32 = 2615;
+const REWRITE: u32 = 2618;
+const TRIGGER: u32 = 2620;
+const EXTENSION: u32 = 3079;
+
+/// The relations whose oids tools know by heart.
+const KNOWN_OIDS: [(&str, u32); 16] = [
+    ("pg_type", TYPE),
+    ("pg_attribute", 1249),
+    ("pg_proc", PROC),
+    ("pg_class", CLASS),
+    ("pg_database", 1262),
+    ("pg_attrdef", ATTRDEF),
+    ("pg_constraint", CONSTRAINT),
+    ("pg_namespace", NAMESPACE),
+    ("pg_rewrite", REWRITE),
+    ("pg_trigger", TRIGGER),
+    ("pg_extension", EXTENSION),
+    ("pg_am", 2601),
+    ("pg_cast", 2605),
+    ("pg_language", 2612),
+    ("pg_opclass", 2616),
+    ("pg_collation", 3456),
+];
+
+/// The oids of the catalog's other relations start here.
+const FIRST_OID: u32 = 12_000;
 
 #[derive(Clone, Copy)]
 pub(crate) struct Entry {
@@ -30,10 +70,19 @@ pub(crate) enum Content {
     Rows(usize, &'static str),
 }
 
+/// The name and the columns of each relation in `relations.txt`.
+static RELATIONS: LazyLock<Vec<(String, String)>> = LazyLock::new(|| {
+    let text = include_str!("relations.txt").replace("\n  ", " ");
+    let lines = text.lines().filter(|line| !line.starts_with('#'));
+    let pairs = lines.filter_map(|line| line.split_once(": "));
+    pairs
+        .map(|(name, columns)| (name.to_owned(), columns.to_owned()))
+        .collect()
+});
+
 pub(crate) static ENTRIES: LazyLock<BTreeMap<&str, Entry>> = LazyLock::new(|| {
     let files = [
         include_str!("pg_catalog.sql"),
-        include_str!("empty.sql"),
         include_str!("information_schema.sql"),
     ];
     let views = files
@@ -46,14 +95,14 @@ pub(crate) static ENTRIES: LazyLock<BTreeMap<&str, Entry>> = LazyLock::new(|| {
                 content: Content::Query(rest.split(";\n").next().unwrap_or(rest)),
             }
         });
-    let private = rows::RELATIONS
+    let listed = RELATIONS
         .iter()
         .enumerate()
         .map(|(index, (name, columns))| Entry {
             name,
             content: Content::Rows(index, columns),
         });
-    views.chain(private).map(|entry| (entry.name, entry)).collect()
+    views.chain(listed).map(|entry| (entry.name, entry)).collect()
 });
 
 /// The relation of the catalog that a name refers to. Only the catalog itself sees the private ones.
@@ -65,6 +114,18 @@ pub(crate) fn find(path: &[String], sees_private: bool) -> Option<Entry> {
         _ => None,
     };
     entry.copied()
+}
+
+/// Whether `pg_catalog` or `information_schema` has a relation of this name.
+pub fn is_catalog_relation(schema: &str, name: &str) -> bool {
+    find(&[schema.to_owned(), name.to_owned()], false).is_some()
+}
+
+/// The oid of one of the catalog's own relations.
+pub(crate) fn oid_of(name: &str) -> u32 {
+    let known = KNOWN_OIDS.iter().find(|(known, _)| *known == name);
+    let numbered = || FIRST_OID + ENTRIES.keys().take_while(|own| **own != name).count() as u32;
+    known.map_or_else(numbered, |(_, oid)| *oid)
 }
 
 /// The names and types in a list such as `oid oid, name name`. A column without a type is a text of MySQL.

@@ -1,82 +1,129 @@
--- The relations of pg_catalog that have rows. The one role has the oid 10.
+-- The relations of pg_catalog that are queries of those in relations.txt. The client's role has the oid 10.
 
 CREATE VIEW pg_namespace AS
-SELECT oid, name AS nspname, 10::oid AS nspowner, NULL::text[] AS nspacl FROM _schemas;
+SELECT oid, name AS nspname, (CASE oid WHEN 2200 THEN 6171 ELSE 10 END)::oid AS nspowner,
+  CASE oid WHEN 2200 THEN ARRAY['pg_database_owner=UC/pg_database_owner', '=U/pg_database_owner'] END AS nspacl
+FROM _schemas;
 
 CREATE VIEW pg_class AS
-SELECT oid, name AS relname, namespace AS relnamespace, 0::oid AS reltype, 0::oid AS reloftype, 10::oid AS relowner,
-  (CASE kind WHEN 'r' THEN 2 WHEN 'i' THEN 403 ELSE 0 END)::oid AS relam, oid AS relfilenode, 0::oid AS reltablespace,
-  0 AS relpages, (-1)::float4 AS reltuples, 0 AS relallvisible, 0::oid AS reltoastrelid, has_index AS relhasindex,
-  false AS relisshared, (CASE WHEN is_temporary THEN 't' ELSE 'p' END)::"char" AS relpersistence, kind AS relkind,
-  width AS relnatts, checks AS relchecks, kind = 'v' AS relhasrules, kind = 'r' AS relhastriggers,
-  false AS relhassubclass, false AS relrowsecurity, false AS relforcerowsecurity, true AS relispopulated,
-  (CASE kind WHEN 'r' THEN 'd' ELSE 'n' END)::"char" AS relreplident, false AS relispartition, 0::oid AS relrewrite,
-  NULL::text[] AS relacl, NULL::text[] AS reloptions, NULL::text AS relpartbound
+SELECT oid, name AS relname, namespace AS relnamespace, row_type AS reltype, 0::oid AS reloftype, 10::oid AS relowner,
+  method AS relam, oid AS relfilenode, 0::oid AS reltablespace, 0 AS relpages, (-1)::float4 AS reltuples,
+  0 AS relallvisible, 0::oid AS reltoastrelid, has_index AS relhasindex, false AS relisshared,
+  persistence AS relpersistence, kind AS relkind, width AS relnatts, checks AS relchecks, kind = 'v' AS relhasrules,
+  has_triggers AS relhastriggers, false AS relhassubclass, false AS relrowsecurity, false AS relforcerowsecurity,
+  true AS relispopulated, (CASE kind WHEN 'r' THEN 'd' ELSE 'n' END)::"char" AS relreplident, false AS relispartition,
+  0::oid AS relrewrite, 0::oid AS relfrozenxid, 0::oid AS relminmxid, NULL::text[] AS relacl, options AS reloptions,
+  NULL::text AS relpartbound
 FROM _relations;
 
 CREATE VIEW pg_attribute AS
-SELECT relation AS attrelid, c.name AS attname, type AS atttypid, -1 AS attstattarget, size AS attlen,
-  number AS attnum, (category = 'A')::int AS attndims, -1 AS attcacheoff, modifier AS atttypmod,
-  size BETWEEN 1 AND 8 AS attbyval, 'i'::"char" AS attalign,
-  (CASE WHEN size < 0 THEN 'x' ELSE 'p' END)::"char" AS attstorage, ''::"char" AS attcompression,
-  is_required AS attnotnull, expression IS NOT NULL AS atthasdef, false AS atthasmissing, identity AS attidentity,
+SELECT c.relation AS attrelid, c.name AS attname, type AS atttypid, statistics AS attstattarget, size AS attlen,
+  number AS attnum, (category = 'A')::int AS attndims, -1 AS attcacheoff, c.modifier AS atttypmod,
+  size BETWEEN 1 AND 8 AS attbyval, 'i'::"char" AS attalign, c.storage AS attstorage, ''::"char" AS attcompression,
+  c.is_required AS attnotnull, c.forms IS NOT NULL AS atthasdef, false AS atthasmissing, identity AS attidentity,
   generated AS attgenerated, false AS attisdropped, true AS attislocal, 0 AS attinhcount,
-  (is_text::int * 100)::oid AS attcollation, NULL::text[] AS attacl, NULL::text[] AS attoptions,
-  NULL::text[] AS attfdwoptions
+  c.collation_oid AS attcollation, NULL::text[] AS attacl, NULL::text[] AS attoptions, NULL::text[] AS attfdwoptions,
+  NULL::text[] AS attmissingval
 FROM _columns c JOIN _types t ON t.oid = type;
 
 CREATE VIEW pg_attrdef AS
-SELECT (relation::int8 + 999 - number)::oid AS oid, relation AS adrelid, number AS adnum, expression AS adbin
-FROM _columns WHERE expression IS NOT NULL;
-
--- Drivers recognize an array by its input function.
-CREATE VIEW _inputs AS
-SELECT (oid::int8 + 20000)::oid AS oid, (name || 'in')::name AS name FROM _types WHERE name NOT LIKE '\_%'
-UNION ALL SELECT 750::oid, 'array_in';
+SELECT (relation::int8 + 999 - number)::oid AS oid, relation AS adrelid, number AS adnum, forms AS adbin
+FROM _columns WHERE forms IS NOT NULL;
 
 CREATE VIEW pg_type AS
-SELECT oid, name AS typname, 11::oid AS typnamespace, 10::oid AS typowner, size AS typlen,
-  size BETWEEN 1 AND 8 AS typbyval, 'b'::"char" AS typtype, category AS typcategory, is_preferred AS typispreferred,
-  true AS typisdefined, ','::"char" AS typdelim, 0::oid AS typrelid, element AS typelem, array_type AS typarray,
-  (CASE WHEN name LIKE '\_%' THEN 750 ELSE oid::int8 + 20000 END)::regproc AS typinput, 0::regproc AS typoutput,
-  0::regproc AS typreceive, 0::regproc AS typsend, 0::regproc AS typmodin, 0::regproc AS typmodout,
-  0::regproc AS typanalyze, 'i'::"char" AS typalign, (CASE WHEN size < 0 THEN 'x' ELSE 'p' END)::"char" AS typstorage,
-  false AS typnotnull, 0::oid AS typbasetype, -1 AS typtypmod, 0 AS typndims, (is_text::int * 100)::oid AS typcollation,
-  NULL::text AS typdefaultbin, NULL::text AS typdefault, NULL::text[] AS typacl
+SELECT oid, name AS typname, namespace AS typnamespace, 10::oid AS typowner, size AS typlen,
+  size BETWEEN 1 AND 8 AS typbyval, kind AS typtype, category AS typcategory, is_preferred AS typispreferred,
+  true AS typisdefined, ','::"char" AS typdelim, relation AS typrelid, 0::regproc AS typsubscript, element AS typelem,
+  array_type AS typarray, input::regproc AS typinput, 0::regproc AS typoutput, 0::regproc AS typreceive,
+  0::regproc AS typsend, 0::regproc AS typmodin, 0::regproc AS typmodout, 0::regproc AS typanalyze,
+  'i'::"char" AS typalign, storage AS typstorage, is_required AS typnotnull, base AS typbasetype, modifier AS typtypmod,
+  0 AS typndims, collation_oid AS typcollation, forms AS typdefaultbin, _form(forms, false) AS typdefault,
+  NULL::text[] AS typacl
 FROM _types;
 
 CREATE VIEW pg_index AS
 SELECT oid AS indexrelid, relation AS indrelid, cardinality(keys)::int2 AS indnatts,
-  cardinality(keys)::int2 AS indnkeyatts, is_unique AS indisunique, is_primary AS indisprimary,
-  false AS indisexclusion, true AS indimmediate, false AS indisclustered, true AS indisvalid, false AS indcheckxmin,
-  true AS indisready, true AS indislive, false AS indisreplident, keys AS indkey,
-  repeat('0 ', cardinality(keys))::oidvector AS indcollation, repeat('1978 ', cardinality(keys))::oidvector AS indclass,
-  options AS indoption, expressions AS indexprs, predicate AS indpred
+  cardinality(options)::int2 AS indnkeyatts, is_unique AS indisunique, false AS indnullsnotdistinct,
+  is_primary AS indisprimary, false AS indisexclusion, true AS indimmediate, false AS indisclustered, true AS indisvalid,
+  false AS indcheckxmin, true AS indisready, true AS indislive, false AS indisreplident, keys AS indkey,
+  collations AS indcollation, classes AS indclass, options AS indoption,
+  expressions AS indexprs, predicate AS indpred
 FROM _indexes;
 
 CREATE VIEW pg_constraint AS
 SELECT oid, name AS conname, namespace AS connamespace, kind AS contype, is_deferrable AS condeferrable,
-  is_deferred AS condeferred, true AS convalidated, relation AS conrelid, 0::oid AS contypid, index AS conindid,
+  is_deferred AS condeferred, is_valid AS convalidated, relation AS conrelid, domain AS contypid, index AS conindid,
   0::oid AS conparentid, parent AS confrelid, on_update AS confupdtype, on_delete AS confdeltype,
   (CASE kind WHEN 'f' THEN 's' ELSE ' ' END)::"char" AS confmatchtype, true AS conislocal, 0 AS coninhcount,
-  kind <> 'c' AS connoinherit, keys AS conkey, parent_keys AS confkey, NULL::oid[] AS conexclop, expression AS conbin
+  kind <> 'c' AS connoinherit, keys AS conkey, parent_keys AS confkey, NULL::int2[] AS confdelsetcols,
+  NULL::oid[] AS conexclop, expression AS conbin
 FROM _constraints;
 
-CREATE VIEW pg_sequence AS
-SELECT r.oid AS seqrelid, type AS seqtypid, start AS seqstart, 1::int8 AS seqincrement,
-  CASE type WHEN 21 THEN 32767 WHEN 23 THEN 2147483647 ELSE 9223372036854775807 END AS seqmax, 1::int8 AS seqmin,
-  1::int8 AS seqcache, false AS seqcycle
-FROM _relations r JOIN _columns ON relation = owner AND number = owner_column;
+CREATE VIEW pg_proc AS
+SELECT oid, name AS proname, namespace AS pronamespace, 10::oid AS proowner, language AS prolang, cost AS procost,
+  estimate AS prorows, 0::oid AS provariadic, 0::regproc AS prosupport, kind AS prokind, is_definer AS prosecdef,
+  is_leakproof AS proleakproof, is_strict AS proisstrict, is_set AS proretset, volatility AS provolatile,
+  parallel AS proparallel, cardinality(inputs)::int2 AS pronargs,
+  cardinality(array_remove(defaults, NULL))::int2 AS pronargdefaults, result AS prorettype, inputs AS proargtypes,
+  all_types AS proallargtypes, modes AS proargmodes, names AS proargnames,
+  _only_form(nullif(array_to_string(defaults, ', '), '')) AS proargdefaults, NULL::oid[] AS protrftypes, body AS prosrc,
+  NULL::text AS probin, NULL::text AS prosqlbody, settings AS proconfig, NULL::text[] AS proacl
+FROM _routines
+UNION ALL
+SELECT oid, name, 11::oid, 10::oid, 12::oid, 1::float4, 0::float4, 0::oid, 0::regproc, kind, false, false, false, is_set,
+  volatility, 's', cardinality(inputs)::int2, 0::int2, result, inputs, NULL, NULL, NULL, NULL, NULL, name::text, NULL,
+  NULL, NULL, NULL
+FROM _built_ins;
 
--- Only a sequence's dependence on its column is listed.
-CREATE VIEW pg_depend AS
-SELECT 1259::oid AS classid, r.oid AS objid, 0 AS objsubid, 1259::oid AS refclassid, owner AS refobjid,
-  number::int4 AS refobjsubid, (CASE identity WHEN '' THEN 'a' ELSE 'i' END)::"char" AS deptype
-FROM _relations r JOIN _columns ON relation = owner AND number = owner_column;
+-- What `regproc` and `regprocedure` need.
+CREATE VIEW _functions AS
+SELECT r.oid, r.name, s.name AS schema_name, path, is_visible, inputs FROM _routines r JOIN _schemas s ON s.oid = namespace
+UNION ALL SELECT oid, name, 'pg_catalog', name::text, true, inputs FROM _built_ins;
+
+CREATE VIEW pg_language AS
+SELECT column1::oid AS oid, column2::name AS lanname, 10::oid AS lanowner, column2 = 'plpgsql' AS lanispl,
+  column1 > 12 AS lanpltrusted, 0::oid AS lanplcallfoid, 0::oid AS laninline, 0::oid AS lanvalidator,
+  NULL::text[] AS lanacl
+FROM (VALUES (12, 'internal'), (14, 'sql'), (13002, 'plpgsql')) AS languages;
+
+CREATE VIEW pg_trigger AS
+SELECT oid, relation AS tgrelid, 0::oid AS tgparentid, name AS tgname, routine AS tgfoid, bits AS tgtype,
+  (CASE WHEN is_enabled THEN 'O' ELSE 'D' END)::"char" AS tgenabled, false AS tgisinternal, 0::oid AS tgconstrrelid,
+  0::oid AS tgconstrindid, 0::oid AS tgconstraint, false AS tgdeferrable, false AS tginitdeferred,
+  cardinality(arguments)::int2 AS tgnargs, keys AS tgattr,
+  decode(array_to_string(ARRAY(SELECT encode(convert_to(word, 'UTF8'), 'hex') || '00' FROM unnest(arguments) word), ''),
+    'hex') AS tgargs,
+  condition AS tgqual, NULL::name AS tgoldtable, NULL::name AS tgnewtable
+FROM _triggers;
+
+CREATE VIEW pg_rewrite AS
+SELECT oid, '_RETURN'::name AS rulename, oid AS ev_class, '1'::"char" AS ev_type, 'O'::"char" AS ev_enabled,
+  true AS is_instead
+FROM _relations WHERE definition IS NOT NULL;
+
+CREATE VIEW pg_extension AS
+SELECT oid, name AS extname, 10::oid AS extowner, namespace AS extnamespace, name <> 'plpgsql' AS extrelocatable,
+  version AS extversion, NULL::oid[] AS extconfig, NULL::text[] AS extcondition
+FROM _extensions WHERE namespace IS NOT NULL;
+
+CREATE VIEW pg_available_extensions AS
+SELECT name, version AS default_version, CASE WHEN namespace IS NOT NULL THEN version END AS installed_version, comment
+FROM _extensions;
+
+CREATE VIEW pg_available_extension_versions AS
+SELECT name, version, namespace IS NOT NULL AS installed, false AS superuser, true AS trusted,
+  name <> 'plpgsql' AS relocatable, NULL::name AS schema, NULL::name[] AS requires, comment
+FROM _extensions;
+
+CREATE VIEW pg_sequences AS
+SELECT s.name AS schemaname, r.name AS sequencename, current_user AS sequenceowner, seqtypid::regtype AS data_type,
+  seqstart AS start_value, seqmin AS min_value, seqmax AS max_value, seqincrement AS increment_by, seqcycle AS cycle,
+  seqcache AS cache_size, pg_sequence_last_value(quote_ident(s.name) || '.' || quote_ident(r.name)) AS last_value
+FROM pg_sequence JOIN _relations r ON r.oid = seqrelid JOIN _schemas s ON s.oid = namespace;
 
 CREATE VIEW pg_tables AS
 SELECT s.name AS schemaname, r.name AS tablename, current_user AS tableowner, NULL::name AS tablespace,
-  has_index AS hasindexes, false AS hasrules, false AS hastriggers, false AS rowsecurity
+  has_index AS hasindexes, false AS hasrules, has_triggers AS hastriggers, false AS rowsecurity
 FROM _relations r JOIN _schemas s ON s.oid = namespace WHERE kind = 'r';
 
 CREATE VIEW pg_views AS
@@ -84,7 +131,8 @@ SELECT s.name AS schemaname, r.name AS viewname, current_user AS viewowner, defi
 FROM _relations r JOIN _schemas s ON s.oid = namespace WHERE kind = 'v';
 
 CREATE VIEW pg_indexes AS
-SELECT s.name AS schemaname, t.name AS tablename, r.name AS indexname, NULL::name AS tablespace, i.definition AS indexdef
+SELECT s.name AS schemaname, t.name AS tablename, r.name AS indexname, NULL::name AS tablespace,
+  _form(i.forms, false) AS indexdef
 FROM _indexes i JOIN _relations r ON r.oid = i.oid JOIN _relations t ON t.oid = i.relation
   JOIN _schemas s ON s.oid = t.namespace;
 
@@ -98,17 +146,20 @@ CREATE VIEW pg_statio_all_tables AS
 SELECT relid, schemaname, relname FROM pg_stat_user_tables;
 
 CREATE VIEW pg_am AS
-SELECT column1::oid AS oid, column2::name AS amname, column3::"char" AS amtype
-FROM (VALUES (2, 'heap', 't'), (403, 'btree', 'i')) AS methods;
+SELECT column1::oid AS oid, column2::name AS amname, 0::regproc AS amhandler, column3::"char" AS amtype
+FROM (VALUES (2, 'heap', 't'), (403, 'btree', 'i'), (405, 'hash', 'i'), (783, 'gist', 'i'), (2742, 'gin', 'i'),
+  (3580, 'brin', 'i'), (4000, 'spgist', 'i')) AS methods;
 
 CREATE VIEW pg_opclass AS
-SELECT 1978::oid AS oid, 403::oid AS opcmethod, 'default_ops'::name AS opcname, 11::oid AS opcnamespace,
-  0::oid AS opcintype, true AS opcdefault;
+SELECT oid, method AS opcmethod, name AS opcname, 11::oid AS opcnamespace, 10::oid AS opcowner, 0::oid AS opcfamily,
+  type AS opcintype, is_default AS opcdefault, 0::oid AS opckeytype
+FROM _classes;
 
 CREATE VIEW pg_collation AS
-SELECT 100::oid AS oid, 'default'::name AS collname, 11::oid AS collnamespace, 10::oid AS collowner,
-  'd'::"char" AS collprovider, true AS collisdeterministic, -1 AS collencoding, ''::name AS collcollate,
-  ''::name AS collctype;
+SELECT column1::oid AS oid, column2::name AS collname, 11::oid AS collnamespace, 10::oid AS collowner,
+  column3::"char" AS collprovider, true AS collisdeterministic, -1 AS collencoding, column4::name AS collcollate,
+  column4::name AS collctype, NULL::text AS colliculocale, NULL::text AS collversion
+FROM (VALUES (100, 'default', 'd', ''), (950, 'C', 'c', 'C'), (951, 'POSIX', 'c', 'POSIX')) AS collations;
 
 CREATE VIEW pg_tablespace AS
 SELECT 1663::oid AS oid, 'pg_default'::name AS spcname, 10::oid AS spcowner, NULL::text[] AS spcacl,
@@ -117,17 +168,20 @@ SELECT 1663::oid AS oid, 'pg_default'::name AS spcname, 10::oid AS spcowner, NUL
 CREATE VIEW pg_database AS
 SELECT 1::oid AS oid, current_database() AS datname, 10::oid AS datdba, 6 AS encoding, 'C'::name AS datcollate,
   'C'::name AS datctype, false AS datistemplate, true AS datallowconn, -1 AS datconnlimit, 13000::oid AS datlastsysoid,
-  1663::oid AS dattablespace, NULL::text[] AS datacl;
+  0::oid AS datfrozenxid, 0::oid AS datminmxid, 1663::oid AS dattablespace, 'c'::"char" AS datlocprovider,
+  NULL::text AS daticulocale, NULL::text AS datcollversion, NULL::text[] AS datacl;
 
 CREATE VIEW pg_roles AS
-SELECT current_user AS rolname, false AS rolsuper, true AS rolinherit, false AS rolcreaterole, false AS rolcreatedb,
-  true AS rolcanlogin, false AS rolreplication, -1 AS rolconnlimit, '********' AS rolpassword,
-  NULL::timestamptz AS rolvaliduntil, false AS rolbypassrls, NULL::text[] AS rolconfig, 10::oid AS oid;
+SELECT pg_get_userbyid(column1) AS rolname, false AS rolsuper, true AS rolinherit, false AS rolcreaterole,
+  false AS rolcreatedb, column1 = 10 AS rolcanlogin, false AS rolreplication, -1 AS rolconnlimit,
+  '********' AS rolpassword, NULL::timestamptz AS rolvaliduntil, false AS rolbypassrls, NULL::text[] AS rolconfig,
+  column1::oid AS oid
+FROM (VALUES (10), (6171)) AS roles;
 
 CREATE VIEW pg_user AS
 SELECT rolname AS usename, oid AS usesysid, rolcreatedb AS usecreatedb, rolsuper AS usesuper, rolreplication AS userepl,
   rolbypassrls AS usebypassrls, rolpassword AS passwd, rolvaliduntil AS valuntil, rolconfig AS useconfig
-FROM pg_roles;
+FROM pg_roles WHERE rolcanlogin;
 
 CREATE VIEW pg_settings AS
 SELECT key AS name, value AS setting, NULL::text AS unit, NULL::text AS category, NULL::text AS short_desc,

@@ -55,6 +55,22 @@ impl Change<'_> {
                 )
             }
             "INDEX" => (self.find_index(&path)?.0.table.name, kind_and_name),
+            "CONSTRAINT" if reader.take("ON DOMAIN") => {
+                let key = format!(
+                    "check {} {name}",
+                    self.named_type(&reader.path()?)?.identity().unwrap_or_default().0
+                );
+                let missing = || {
+                    Error::new(
+                        state::UNDEFINED_OBJECT,
+                        format_args!("constraint \"{name}\" does not exist"),
+                    )
+                };
+                has_part(schema, "", &key)
+                    .then(|| (String::new(), key))
+                    .ok_or_else(missing)?
+            }
+            "DATABASE" => (String::new(), "database".to_owned()),
             "CONSTRAINT" | "TRIGGER" => {
                 reader.expect("ON")?;
                 let draft = self.draft(schema.table(&reader.path()?)?)?;
@@ -126,6 +142,10 @@ fn has_part(schema: &Schema, owner: &str, key: &str) -> bool {
     let Some(table) = schema.get(owner) else {
         let is_it = |definition: &Definition| match definition {
             Definition::Extension(extension) => kind == "extension" && extension.name == name,
+            Definition::Domain(domain) if kind == "check" => domain
+                .checks
+                .iter()
+                .any(|(own, _)| format!("{} {own}", domain.oid) == name),
             other => kind == "object" && other.identity().is_some_and(|(oid, _)| oid.to_string() == name),
         };
         let has_schema = kind == "schema" && schema.name_of(&[name.to_owned(), String::new()]).is_ok();
@@ -141,7 +161,7 @@ fn has_part(schema: &Schema, owner: &str, key: &str) -> bool {
     match kind {
         "column" => table.position(name).is_some(),
         "index" => has_key(),
-        "constraint" => {
+        "constraint" | "unvalidated" => {
             has_key()
                 || schema
                     .constraints(table)

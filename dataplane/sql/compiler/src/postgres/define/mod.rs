@@ -5,9 +5,11 @@ mod routines;
 pub(crate) mod sequences;
 mod triggers;
 mod types;
+pub(crate) mod views;
 
 use super::extensions::EXTENSIONS;
 use crate::analyze::qualified;
+use crate::define::Persistence;
 use crate::define::{Change, Handler};
 use crate::reader::Reader;
 use crate::schema::definitions::{Definition, Extension, OIDS};
@@ -16,11 +18,11 @@ use orion_sql_types::{Error, Result, state};
 
 #[rustfmt::skip]
 pub(crate) const HANDLERS: &[(&str, Handler)] = &[
-    ("CREATE TABLE", |change, reader, analyzer| change.create_table(reader, analyzer, false)),
-    ("CREATE UNLOGGED TABLE", |change, reader, analyzer| change.create_table(reader, analyzer, false)),
-    ("CREATE TEMP TABLE", |change, reader, analyzer| change.create_table(reader, analyzer, true)),
-    ("CREATE TEMPORARY TABLE", |change, reader, analyzer| change.create_table(reader, analyzer, true)),
-    ("CREATE LOCAL TEMPORARY TABLE", |change, reader, analyzer| change.create_table(reader, analyzer, true)),
+    ("CREATE TABLE", |change, reader, analyzer| change.create_table(reader, analyzer, Persistence::Permanent)),
+    ("CREATE UNLOGGED TABLE", |change, reader, analyzer| change.create_table(reader, analyzer, Persistence::Unlogged)),
+    ("CREATE TEMP TABLE", |change, reader, analyzer| change.create_table(reader, analyzer, Persistence::Temporary)),
+    ("CREATE TEMPORARY TABLE", |change, reader, analyzer| change.create_table(reader, analyzer, Persistence::Temporary)),
+    ("CREATE LOCAL TEMPORARY TABLE", |change, reader, analyzer| change.create_table(reader, analyzer, Persistence::Temporary)),
     ("CREATE INDEX", |change, reader, _| change.create_index(reader, false)),
     ("CREATE UNIQUE INDEX", |change, reader, _| change.create_index(reader, true)),
     ("CREATE VIEW", |change, reader, _| change.create_view(reader, false)),
@@ -113,7 +115,7 @@ impl Change<'_> {
 
     fn create_extension(&mut self, reader: &mut Reader) -> Result<&'static str> {
         let (is_optional, name) = (reader.take("IF NOT EXISTS"), reader.name()?);
-        if EXTENSIONS.iter().all(|(known, ..)| *known != name) {
+        if EXTENSIONS.iter().all(|known| known.name != name) {
             return Err(Error::unsupported(format_args!("the extension {name}")));
         }
         reader.take("WITH");
@@ -156,13 +158,7 @@ impl Change<'_> {
             if self
                 .schema
                 .definitions
-                .remove(
-                    &Definition::Extension(Extension {
-                        name,
-                        schema: String::new(),
-                    })
-                    .key(),
-                )
+                .remove(&Definition::extension_key(&name))
                 .is_none()
             {
                 self.excuse(is_optional, missing)?;
