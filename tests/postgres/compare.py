@@ -8,6 +8,7 @@ generated query may also be refused, but at least 95 % of those that PostgreSQL 
 
 import collections
 import pathlib
+import re
 import sys
 
 from generate import Generator
@@ -17,6 +18,7 @@ HERE = pathlib.Path(__file__).parent
 ZONES = ["UTC", "UTC", "Europe/Berlin", "America/St_Johns"]
 REFUSED_SETTINGS = ["createrole_self_grant", "file_copy_method", "local_preload_libraries", "transaction_isolation",
                     "transaction_read_only"]
+SCRIPTS = ["catalog.sql", "queries.sql", "writes.sql", "sequences.sql", "routines.sql", "types.sql", "definitions.sql"]
 ARRAYS = {1007, 1009}
 Answer = collections.namedtuple("Answer", "state columns rows")
 
@@ -32,7 +34,7 @@ def ask(connection, sql, parameters=(), binary=False):
     result = connection.exec_params(sql.encode(), [it.encode() for it in parameters], result_format=int(binary))
     if result.status == pq.ExecStatus.FATAL_ERROR:
         state = result.error_field(pq.DiagnosticField.SQLSTATE)
-        assert state, result.error_message
+        assert state, (sql, result.error_message)
         return Answer(state.decode(), None, result.error_message.decode().strip())
     fields = range(result.nfields)
     rows = [[result.get_value(row, field) for field in fields] for row in range(result.ntuples)]
@@ -41,6 +43,14 @@ def ask(connection, sql, parameters=(), binary=False):
         for row in rows:
             row[field] = row[field] and row[field][:4] + row[field][8:]
     return Answer(None, (result.command_status, [(result.fname(it), result.ftype(it)) for it in fields]), rows)
+
+
+def ask_with_notices(connection, sql):
+    """The messages of RAISE count as further rows."""
+    notices = []
+    connection.notice_handler = lambda notice: notices.append([notice.error_field(pq.DiagnosticField.MESSAGE_PRIMARY)])
+    answer = ask(connection, sql)
+    return answer._replace(rows=answer.rows + notices) if not answer.state and re.match(r"\s*(DO|SELECT)", sql) else answer
 
 
 def report(title, sql, ours, theirs):
@@ -53,10 +63,10 @@ def report(title, sql, ours, theirs):
 
 
 def run_script(servers, name):
-    """A statement ends with a semicolon at the end of a line. Returns the number of differences."""
+    """A statement ends with a semicolon at the end of a line, outside $$. Returns the number of differences."""
     wrong = 0
-    for sql in filter(str.strip, (HERE / name).read_text().split(";\n")):
-        ours, theirs = (ask(server, sql) for server in servers)
+    for sql in re.findall(r"(?s)((?:\$\$.*?\$\$|.)+?);\n", (HERE / name).read_text()):
+        ours, theirs = (ask_with_notices(server, sql) for server in servers)
         if ours != theirs and not (ours.state and ours.state == theirs.state):
             report(f"DIFFERS in {name}", sql.strip(), ours, theirs)
             wrong += 1
@@ -103,7 +113,7 @@ def main(orion, postgres, count=500, seed=0):
     for server in servers:
         ask(server, "DROP VIEW IF EXISTS generated")
         ask(server, "SET TimeZone = 'UTC'")
-    wrong += sum(run_script(servers, name) for name in ["catalog.sql", "queries.sql", "writes.sql", "definitions.sql"])
+    wrong += sum(run_script(servers, name) for name in SCRIPTS)
     wrong += check_settings(servers)
     answered = counts["equal"] / max(counts["equal"] + counts["refused"], 1)
     print(f"scripts: {wrong} differences; generated: {dict(counts)}, {answered:.1%} answered")

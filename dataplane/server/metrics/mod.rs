@@ -223,6 +223,13 @@ impl Numbers {
              loops",
             counters.kept_off.load(Relaxed),
         )?;
+        #[cfg(any(feature = "mysql", feature = "postgres"))]
+        counter(
+            encoder,
+            "orion_sql_routine_runs",
+            "Runs of functions, triggers and DO blocks of PostgreSQL's and MySQL's dialects",
+            orion_sql_executor::routines::RUNS.load(Relaxed),
+        )?;
         counter(
             encoder,
             "orion_sql_heavy_tasks",

@@ -132,6 +132,31 @@ async fn small_databases_of_format_level_6_are_packed_when_they_are_written() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn definitions_that_level_6_cannot_read_wait_for_level_7() {
+    let (dir, port) = (Fixture::unpack(6), crate::port::free_port([127, 0, 0, 1].into()));
+    let settings = format!(
+        "more_groups: [eu]\nupgrade: {{finalize: manual}}\npostgres: {{listen: '127.0.0.1:{port}', dialect: postgres}}"
+    );
+    let node = Running::start(config(dir.path(), &settings))
+        .await
+        .expect("the server starts");
+    let mut client = crate::postgres::client::Postgres::connect(port, "shop").await;
+    for sql in [
+        "CREATE SEQUENCE s",
+        "CREATE TYPE e AS ENUM ('a')",
+        "CREATE FUNCTION f() RETURNS int LANGUAGE sql AS 'SELECT 1'",
+        "CREATE TABLE host (address inet)",
+    ] {
+        client.check(sql, "0A000; [I]").await;
+        assert!(client.error.contains("format level 7"), "{sql}: {}", client.error);
+    }
+    client
+        .check("CREATE TABLE plain (id serial PRIMARY KEY)", "CREATE TABLE; [I]")
+        .await;
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_database_that_level_5_dropped_comes_back_whole() {
     let fixture = Fixture::open("5-final").await;
     fixture.check_contents().await;
@@ -197,13 +222,17 @@ struct Fixture {
 
 impl Fixture {
     async fn open(level: impl Display) -> Fixture {
+        Fixture::start(Fixture::unpack(level)).await
+    }
+
+    fn unpack(level: impl Display) -> TempDir {
         let dir = tempfile::tempdir().expect("a folder");
         let formats = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats");
         let archive = formats.join(format!("level-{level}.tar.gz"));
         let mut tar = Command::new("tar");
         tar.arg("-xzmf").arg(archive).arg("-C").arg(dir.path());
         assert!(tar.status().expect("tar runs").success());
-        Fixture::start(dir).await
+        dir
     }
 
     async fn start(dir: TempDir) -> Fixture {

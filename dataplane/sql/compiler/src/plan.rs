@@ -27,6 +27,8 @@ pub struct Plan {
     pub counts_found: bool,
     /// Whether it turns a `bytea` into a text, which depends on `bytea_output`.
     pub formats_bytes: bool,
+    /// Whether it takes `english` for the `default_text_search_config`.
+    pub searches_english: bool,
     /// The command tag without its count.
     pub tag: &'static str,
     /// What the statement does.
@@ -43,9 +45,11 @@ pub struct Plan {
     pub unseen_results: usize,
     /// The calls that the connection must make for each row. Those values are their arguments.
     pub calls: Vec<SessionCall>,
+    /// Whether it has an INSERT of one row of VALUES, without ON CONFLICT.
+    pub inserts_one_row: bool,
     /// Whether it must fail instead of waiting for the write lock.
     pub is_impatient: bool,
-    /// Whether it creates something temporary, which lives in one SQLite connection.
+    /// Whether it is a definition that leaves something temporary, which lives in one SQLite connection.
     pub pins: bool,
     /// Whether it turns an interval into a text or into JSON, which depends on `IntervalStyle`.
     pub formats_intervals: bool,
@@ -60,6 +64,10 @@ pub struct Plan {
     pub numbers: Vec<Number>,
     /// Whether a violated foreign key is probably one of the changed table, and not one that refers to it.
     pub sets_references: bool,
+    /// In MySQL's dialect, the tables whose rows it changes.
+    pub written_tables: Vec<String>,
+    /// The other tables that their foreign keys may change, if the database has triggers.
+    pub cascaded_tables: Vec<String>,
     /// Whether it reads a table or a view of the database.
     pub reads_tables: bool,
     /// In MySQL's dialect, each column that a write sets, with its value as far as that is known. An error

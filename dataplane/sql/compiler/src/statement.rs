@@ -54,6 +54,7 @@ pub(crate) fn translate_in(
         let steps = statement(reader, &mut analyzer, schema, zone)?;
         Ok(bind(analyzer, steps))
     })
+    .map_err(|error| crate::postgres::syntax::excused(error, text))
 }
 
 /// Gives a plan its steps, after those whose rows it keeps, and binds them to the schema.

@@ -68,6 +68,9 @@ pub(crate) fn split(text: &str, ty: Type) -> Result<Box<dyn Iterator<Item = Resu
                 .map(|item| Ok(Some(item.to_owned()))),
         ));
     }
+    if text.trim_ascii_start().starts_with('[') && text.contains('=') {
+        return Err(Error::unsupported("an array with its own bounds"));
+    }
     let invalid = move || Error::invalid_input(ty.sql_name(), text);
     let inner = text
         .trim_ascii()

@@ -20,6 +20,13 @@ impl Address {
                 None => (text, None),
             };
             let missing = 3_usize.saturating_sub(host.matches('.').count());
+            // Without a prefix, such a network has that of its class, or of all that is written.
+            let of_class = || match host.split('.').next()?.parse::<u8>().ok()? {
+                _ if missing == 0 || base != Base::Cidr => None,
+                224.. => None,
+                first => Some(8 * (4 - missing as u8).max(first.leading_ones() as u8 + 1)),
+            };
+            let prefix = prefix.or_else(of_class);
             let ip = match host.parse() {
                 Ok(ip) => ip,
                 Err(_) if usize::from(prefix?) / 8 <= 4 - missing || base == Base::Cidr => {
@@ -97,8 +104,17 @@ impl Address {
 
     pub fn text(self, base: Base) -> String {
         match base == Base::Inet && self.prefix == self.width() {
-            true => self.ip.to_string(),
-            false => format!("{}/{}", self.ip, self.prefix),
+            true => self.host(),
+            false => format!("{}/{}", self.host(), self.prefix),
+        }
+    }
+
+    pub fn host(self) -> String {
+        match self.ip {
+            IpAddr::V6(ip) if (1 << 16..1 << 32).contains(&ip.to_bits()) => {
+                format!("::{}", Ipv4Addr::from_bits(ip.to_bits() as u32))
+            }
+            ip => ip.to_string(),
         }
     }
 

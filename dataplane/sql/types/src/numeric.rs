@@ -5,6 +5,7 @@ use crate::{Error, Raw, Result, Type, Value, state};
 use num_bigint::{BigInt, Sign};
 use std::cmp::Ordering;
 use std::fmt::{self, Display};
+use std::num::IntErrorKind::{NegOverflow, PosOverflow};
 
 /// LIMIT: the digits on each side of the point. One operation cannot be interrupted.
 const DIGITS_MAX: u32 = 2000;
@@ -74,6 +75,18 @@ impl Numeric {
             .any(|name| unsigned.eq_ignore_ascii_case(name))
         {
             return Err(Error::unsupported(format_args!("the numeric value {trimmed}")));
+        }
+        if unsigned.contains(['_', 'x', 'X', 'o', 'O', 'b', 'B'])
+            && unsigned.starts_with(|first: char| first.is_ascii_digit() || first == '.')
+        {
+            let is_decimal = unsigned.contains('_') && unsigned.contains(['.', 'e', 'E']);
+            return match crate::text::integer(trimmed) {
+                Ok(integer) => Ok(integer.into()),
+                Err(error) if is_decimal || matches!(error.kind(), PosOverflow | NegOverflow) => Err(
+                    Error::unsupported(format_args!("the spelling {}", crate::error::excerpt(trimmed))),
+                ),
+                Err(_) => Err(invalid()),
+            };
         }
         let (mantissa, exponent) = match unsigned.split_once(['e', 'E']) {
             Some((mantissa, exponent)) => (mantissa, exponent.parse::<i32>().map_err(|_| invalid())?),

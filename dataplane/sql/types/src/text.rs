@@ -9,7 +9,7 @@ use crate::time::{HOUR, Interval, Local, MINUTE, format_offset};
 use crate::{Base, Error, Raw, Result, Type, Value, Zone, array, cast, shapes, state};
 use std::borrow::Cow;
 use std::fmt::{Display, LowerExp, Write};
-use std::num::IntErrorKind;
+use std::num::{IntErrorKind, ParseIntError};
 use std::str::FromStr;
 use uuid::Uuid;
 
@@ -45,7 +45,7 @@ pub fn input(text: &str, ty: Type, zone: &Zone) -> Result<Value> {
         Base::Tsvector => search::Vector::parse(text)?.to_string().into_value(),
         Base::Tsquery => search::Query::parse(text)?.to_string().into_value(),
         Base::Regconfig => search::Language::named(text)?.name().into_value(),
-        _ if base.is_whole() => match text.trim_ascii().parse::<i64>() {
+        _ if base.is_whole() => match integer(text.trim_ascii()) {
             Ok(integer) => cast::integer(Some(integer), base),
             Err(error)
                 if matches!(
@@ -73,7 +73,10 @@ pub fn input(text: &str, ty: Type, zone: &Zone) -> Result<Value> {
             }
         }
         Base::Name => text[..text.floor_char_boundary(NAME_BYTES_MAX)].into_value(),
-        Base::Char => text[..text.floor_char_boundary(1)].into_value(),
+        Base::Char if !text.is_ascii() || (text.starts_with('\\') && text.len() == 4) => Err(
+            Error::unsupported(format_args!("the \"char\" {}", crate::error::excerpt(text))),
+        ),
+        Base::Char => text[..text.len().min(1)].into_value(),
         Base::Bytea => bytes(text).ok_or_else(invalid)?.into_value(),
         _ if base.is_shape() => shapes::convert(Raw::Text(text.as_bytes()), base),
         _ if base.is_temporal() => Local::parse(text, base, zone)?.to_value(base),
@@ -171,6 +174,24 @@ pub(crate) fn named_oid(value: Raw<'_>) -> Result<(u32, &str)> {
     let both = raw::string(value)?.split_once(' ');
     let both = both.and_then(|(oid, name)| Some((oid.parse().ok()?, name)));
     both.ok_or_else(|| raw::mismatch(value, "oid"))
+}
+
+/// Reads an integer, which may have a prefix such as `0x`, and single underscores between its digits.
+pub fn integer(text: &str) -> std::result::Result<i64, ParseIntError> {
+    text.parse().or_else(|error| {
+        let (sign, unsigned) = text.split_at(usize::from(text.starts_with(['+', '-'])));
+        let (radix, digits) = match unsigned.as_bytes() {
+            [b'0', b'x' | b'X', ..] => (16, &unsigned[2..]),
+            [b'0', b'o' | b'O', ..] => (8, &unsigned[2..]),
+            [b'0', b'b' | b'B', ..] => (2, &unsigned[2..]),
+            [b'0'..=b'9', ..] => (10, unsigned),
+            _ => return Err(error),
+        };
+        match digits.ends_with('_') || digits.contains("__") || digits.contains(['+', '-']) {
+            true => Err(error),
+            false => i64::from_str_radix(&format!("{sign}{}", digits.replace('_', "")), radix),
+        }
+    })
 }
 
 /// Reads a boolean in any of PostgreSQL's spellings.
@@ -271,7 +292,8 @@ pub fn hex(bytes: &[u8]) -> String {
         })
 }
 
-pub(crate) fn unhex(text: &str) -> Option<Vec<u8>> {
+/// Reads hexadecimal digits.
+pub fn unhex(text: &str) -> Option<Vec<u8>> {
     let mut bytes = Vec::with_capacity(text.len() / 2);
     let mut digits = text.chars();
     while let Some(high) = digits.find(|it| !it.is_ascii_whitespace()) {
@@ -301,7 +323,22 @@ fn bytes(text: &str) -> Option<Vec<u8>> {
 }
 
 fn uuid(text: &str) -> Option<Uuid> {
-    Uuid::try_parse(text).ok().filter(|_| !text.starts_with("urn:"))
+    // A hyphen may follow each group of four digits.
+    let grouped = || {
+        let inner = text
+            .strip_prefix('{')
+            .map_or(Some(text), |rest| rest.strip_suffix('}'))?;
+        let is_grouped = inner
+            .split('-')
+            .all(|group| !group.is_empty() && group.len() % 4 == 0);
+        Uuid::try_parse(&inner.replace('-', ""))
+            .ok()
+            .filter(|_| is_grouped)
+    };
+    Uuid::try_parse(text)
+        .ok()
+        .filter(|_| !text.starts_with("urn:"))
+        .or_else(grouped)
 }
 
 pub(crate) fn read_uuid(value: Raw<'_>) -> Result<Uuid> {

@@ -20,10 +20,16 @@ use tonic_prost::ProstCodec;
 /// The rows of the writers and of the migrations are below this.
 const FIRST_ROW: i64 = 1 << 30;
 
-/// The view divides as only PostgreSQL's dialect does.
+/// The view divides as only PostgreSQL's dialect does. The trigger's function takes the price from an enum,
+/// and a number from a sequence.
 const CREATE: &str = "CREATE TABLE IF NOT EXISTS sale (
         id serial PRIMARY KEY, n bigint UNIQUE, note text,
-        price numeric(6, 2) DEFAULT 10, at timestamptz DEFAULT now());
+        price numeric(6, 2), ticket bigint UNIQUE, at timestamptz DEFAULT now());
+    CREATE SEQUENCE IF NOT EXISTS ticket;
+    DO $$ BEGIN CREATE TYPE price AS ENUM ('10'); EXCEPTION WHEN duplicate_object THEN NULL; END $$;
+    CREATE OR REPLACE FUNCTION charge() RETURNS trigger LANGUAGE plpgsql AS $$
+        BEGIN NEW.price := enum_first(NULL::price)::text; NEW.ticket := nextval('ticket'); RETURN NEW; END $$;
+    CREATE OR REPLACE TRIGGER charge BEFORE INSERT ON sale FOR EACH ROW EXECUTE FUNCTION charge();
     CREATE OR REPLACE VIEW share AS SELECT n, round(price / 4, 2) AS part, at FROM sale";
 
 /// The key ignores case, as only MySQL's dialect makes it do.
@@ -185,7 +191,7 @@ pub async fn write_to(world: &mut World, database: &Database) {
     let sql = format!("UPDATE visit SET calls = 1 WHERE code = 'e{row}'");
     eventually("the call succeeds", async || ports.grpc(sql.clone()).await).await;
     let sql = format!(
-        "BEGIN; {CREATE}; INSERT INTO sale (n, note) VALUES ({row}, '{POSTGRES_MARKER}') ON CONFLICT DO NOTHING;
+        "BEGIN; {CREATE}; INSERT INTO sale (n, note) VALUES ({row}, '{POSTGRES_MARKER}') ON CONFLICT (n) DO NOTHING;
          INSERT INTO ledger (n) SELECT {row} EXCEPT SELECT n FROM ledger; COMMIT"
     );
     database.ledger.begin(row);

@@ -4,6 +4,7 @@ mod access;
 #[path = "../../support/postgres.rs"]
 pub mod client;
 mod messages;
+mod routines;
 mod statements;
 mod types;
 

@@ -6,11 +6,13 @@
 mod cursors;
 mod named;
 mod numbers;
+mod postponed;
 mod routines;
 
 pub(crate) use cursors::Cursors;
 pub(crate) use named::Named;
 pub(crate) use numbers::Numbers;
+pub(crate) use postponed::Postponed;
 
 use crate::error::{Error, Report, stale_plan, state};
 use crate::executor::{Executor, Work};
@@ -189,6 +191,7 @@ impl Executor {
     }
 
     async fn attempt(&mut self, call: Call<'_>, is_last: bool) -> Result<Output, Error> {
+        self.catch_up().await?;
         let zone = self.settings.zone()?;
         let translation = self.translate(call, &zone)?;
         let plan = &translation.plan;
@@ -197,6 +200,11 @@ impl Executor {
             .is_some_and(|columns| plan.copy.is_none() && !Column::are_alike(columns, &translation.columns))
         {
             return Err(stale_plan().by_schema());
+        }
+        if self.may_postpone(plan, call)
+            && let Some(output) = Box::pin(self.lock_or_postpone(call)).await?
+        {
+            return Ok(output);
         }
         let styles = self.settings.styles(plan)?;
         if plan.notifies {

@@ -18,7 +18,7 @@ const SEQUENCES_MAX: usize = 10_000;
 pub(crate) struct Numbers {
     /// The results of `currval`.
     current: BTreeMap<String, i64>,
-    last: Option<i64>,
+    last_drawn: Option<String>,
     /// Those that SQLite has not committed.
     pending: BTreeMap<String, i64>,
 }
@@ -47,7 +47,7 @@ impl Executor {
             path: self.settings.search_path().map(str::to_owned),
             pid: self.settings.pid(),
             numbers: self.numbers.current.clone(),
-            last_number: self.numbers.last,
+            last_drawn: self.numbers.last_drawn.clone(),
             numbered: plan.numbered.clone(),
             ..Context::default()
         };
@@ -62,8 +62,10 @@ impl Executor {
         if numbers.current.len() == SEQUENCES_MAX {
             numbers.current.pop_first();
         }
+        if is_drawn {
+            numbers.last_drawn = Some(name.clone());
+        }
         numbers.current.insert(name, number);
-        numbers.last = is_drawn.then_some(number).or(numbers.last);
     }
 
     /// Learns the numbers that statements have drawn, and returns their notices.

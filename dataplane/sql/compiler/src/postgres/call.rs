@@ -11,6 +11,7 @@ use crate::tree::list;
 use crate::tree::{Part, Sql, sql};
 use orion_sql_types::cast::Context;
 use orion_sql_types::{Base, Error, Result, Type, state};
+use sqlparser::ast::helpers::attached_token::AttachedToken;
 use sqlparser::ast::{Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, ObjectName};
 
 /// The call whose definition is being analyzed.
@@ -66,8 +67,8 @@ impl Analyzer<'_> {
             return self.call_routine(routine, &arguments);
         }
         let name = function_name(&function.name)?;
-        if extensions::has_function(&name) {
-            self.note_name(&function.name, "");
+        if let Some(extension) = extensions::of_function(&name) {
+            self.note_extension(&function.name, extension);
         }
         let is_private = name.starts_with('_') && !name.starts_with("_pg_") && self.expansion.is_none();
         if is_private
@@ -101,7 +102,14 @@ impl Analyzer<'_> {
             return Err(unsupported("the aggregate or window function", &name));
         }
         if name == "row" {
-            return self.row(plain_arguments(&list.args)?.into_iter());
+            let exprs = list.args.iter().map(|argument| match argument {
+                FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Ok(expr.clone()),
+                FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(name)) => {
+                    Ok(Expr::QualifiedWildcard(name.clone(), AttachedToken::empty()))
+                }
+                other => Err(unsupported("the argument", other)),
+            });
+            return self.row(exprs.collect::<Result<Vec<_>>>()?.iter());
         }
         if let Ok(plain) = plain_arguments(&list.args)
             && let Some(value) = self.sequence_call(&name, &plain)?
@@ -111,6 +119,13 @@ impl Analyzer<'_> {
         let sets = self.scope().sets.len();
         let mut arguments = self.arguments(&name, &list.args)?;
         match (&*name, arguments.len()) {
+            // No array has arrays as its elements, so each match is read from its text.
+            ("regexp_matches", 2 | 3) if self.scope().sets.len() == sets => {
+                arguments.resize(3, Typed::text(""));
+                let texts = self.call("_matches", arguments)?;
+                let (ty, text) = (texts.ty, self.set_in_result(&name, vec![Field::new("", texts)])?);
+                self.coerce(text, ty, Context::Explicit)
+            }
             _ if kind == Some(Kind::Rows) && self.scope().sets.len() == sets => {
                 let arrays = self.arrays(&name, arguments)?;
                 self.set_in_result(&name, arrays)
@@ -166,6 +181,10 @@ impl Analyzer<'_> {
                     Base::Int4.ty(),
                 ))
             }
+            ("pg_trigger_depth", 0) => {
+                let depth = self.procedure::<Sql>(crate::routine::READ, "depth", []);
+                Ok(Typed::new(depth, Base::Int4.ty()))
+            }
             ("pg_typeof", 1) => Ok(Typed {
                 ty: Base::Regtype.ty(),
                 ..Typed::integer(arguments[0].ty.oid().into())
@@ -192,39 +211,53 @@ impl Analyzer<'_> {
             match value.ty.is(Base::Record) {
                 true if name == "json_agg" => Ok(value),
                 true if JSON_FUNCTIONS.contains(&name) => self.record_to_json(value),
+                true if matches!(
+                    name,
+                    "concat" | "concat_ws" | "format" | "quote_literal" | "quote_nullable"
+                ) =>
+                {
+                    self.record_to_text(value)
+                }
+                true if name == "count" => of_record(Typed::integer(1), &value),
                 true => Err(Error::unsupported(format_args!(
                     "a record as an argument of {name}()"
                 ))),
+                false if JSON_FUNCTIONS.contains(&name) => self.name_of_oid(value),
                 false => Ok(value),
             }
         };
         arguments.iter().map(argument).collect()
     }
 
-    pub(crate) fn record_to_json(&mut self, record: Typed) -> Result<Typed> {
+    pub(crate) fn record_to_json(&mut self, mut record: Typed) -> Result<Typed> {
         let mut arguments = Vec::new();
-        for Field { name, value, .. } in record.fields {
+        for Field { name, value, .. } in std::mem::take(&mut record.fields) {
             let value = if value.ty.is(Base::Record) {
                 self.record_to_json(value)?
             } else {
-                value
+                self.name_of_oid(value)?
             };
             arguments.extend([Typed::text(&name), value]);
         }
-        let json = self.call("_row_to_json", arguments)?;
-        match record.stored {
-            _ if record.is_never_null => Ok(json),
-            Some(witness) => Ok(Typed::new(
-                sql!("iif({} IS NULL, NULL, {})", witness, json.sql),
-                json.ty,
-            )),
-            None => Err(Error::unsupported("the whole row of this side of an outer join")),
+        of_record(self.call("_row_to_json", arguments)?, &record)
+    }
+
+    pub(crate) fn record_to_text(&mut self, mut record: Typed) -> Result<Typed> {
+        let mut arguments = Vec::new();
+        for Field { value, .. } in std::mem::take(&mut record.fields) {
+            arguments.push(if value.ty.is(Base::Record) {
+                self.record_to_text(value)?
+            } else {
+                self.name_of_oid(value)?
+            });
         }
+        of_record(self.call("_concat_record", arguments)?, &record)
     }
 
     /// Calls a function that is neither an aggregate nor returns a set.
     pub(crate) fn call(&mut self, name: &str, arguments: Vec<Typed>) -> Result<Typed> {
         let (choice, arguments) = self.resolve(name, arguments)?;
+        self.plan.searches_english |= name == "get_current_ts_config";
         match choice.definition.kind {
             Kind::Runtime => Ok(self.runtime(name, &arguments, choice.result)),
             Kind::Sqlite => Ok(Typed::new(
@@ -340,6 +373,18 @@ impl Analyzer<'_> {
 
     pub(crate) fn sets_alias(&self) -> String {
         format!("_{}_sets", self.scopes.len())
+    }
+}
+
+/// What is made of the fields of a record is NULL if the whole record is.
+fn of_record(value: Typed, record: &Typed) -> Result<Typed> {
+    match &record.stored {
+        _ if record.is_never_null => Ok(value),
+        Some(witness) => Ok(Typed::new(
+            sql!("iif({} IS NULL, NULL, {})", witness, value),
+            value.ty,
+        )),
+        None => Err(Error::unsupported("the whole row of this side of an outer join")),
     }
 }
 

@@ -46,7 +46,7 @@ impl Analyzer<'_> {
             self.note_format(
                 argument.ty,
                 result,
-                name.starts_with("concat") || name.contains("json") || name == "format",
+                name.contains("concat") || name.contains("json") || name == "format",
             )
         });
         if self.is_recent.is_some()
@@ -114,6 +114,13 @@ impl Analyzer<'_> {
                 },
             );
         }
+        if from.is(Base::Record)
+            && to.scalar().is_some_and(|base| base.is_string())
+            && context > Context::Implicit
+        {
+            let text = self.record_to_text(value)?;
+            return self.coerce(text, to, context);
+        }
         if cast::context(from, to).is_none_or(|needed| needed > context) {
             let (from, to) = (
                 self.schema.type_name(from.plain()),
@@ -142,6 +149,13 @@ impl Analyzer<'_> {
         }
         if is_named_oid(to) && from.scalar().is_some_and(|base| base.is_string()) {
             return self.named_oid(value, to);
+        }
+        if from.is(Base::Regtype)
+            && to.scalar().is_some_and(|base| base.is_string())
+            && let Some(Value::Integer(oid)) = value.value()
+            && let Some(ty) = u32::try_from(*oid).ok().and_then(Type::of_oid)
+        {
+            return self.coerce(Typed::text(&self.schema.type_name(ty)), to, context);
         }
         if is_named_oid(from) && to.scalar().is_some_and(|base| base.is_string()) {
             let name = self.call(&format!("_{from}_name"), vec![value])?;
@@ -318,11 +332,25 @@ impl Analyzer<'_> {
             Some(Value::Text(name)) if name.parse::<u32>().is_ok() => {
                 return Ok(Typed::constant(text::input(name, to, self.zone)?, to));
             }
+            // A view or a check can name a built-in type, although it cannot read the catalog.
+            Some(Value::Text(name))
+                if to.base == Base::Regtype
+                    && let Some(ty) = Type::parse(name) =>
+            {
+                return Ok(Typed::constant(Value::Integer(ty.oid().into()), to));
+            }
             Some(Value::Text(name)) => format!("{what} \"{name}\" does not exist"),
             _ => format!("the {what} does not exist"),
         };
         let name = self.coerce(name, Base::Text.ty(), Context::Explicit)?;
         let (text, oid) = (name.sql.clone(), self.call(&format!("to_{to}"), vec![name])?.sql);
+        let number = sql!(
+            "iif({} GLOB '[0-9]*' AND {} NOT GLOB '*[^0-9]*', CAST({} AS INTEGER), NULL)",
+            text,
+            text,
+            text
+        );
+        let oid = sql!("coalesce({}, {})", number, oid);
         Ok(Typed::new(
             unless(
                 &sql!("{} IS NULL AND {} NOT NULL", oid, text),
@@ -332,6 +360,14 @@ impl Analyzer<'_> {
             ),
             to,
         ))
+    }
+
+    /// Turns a value of a type such as `regclass` into its text, and leaves others alone.
+    pub(crate) fn name_of_oid(&mut self, value: Typed) -> Result<Typed> {
+        match is_named_oid(value.ty) {
+            true => self.coerce(value, Base::Text.ty(), Context::Explicit),
+            false => Ok(value),
+        }
     }
 
     /// Makes a literal or a parameter that has met no type a text.

@@ -52,6 +52,9 @@ fn weak(expr: &Expr) -> Option<String> {
         Expr::Cast { data_type, .. } => type_label(data_type),
         Expr::TypedString(typed) => type_label(&typed.data_type),
         Expr::Interval(_) => Some("interval".to_owned()),
+        Expr::Value(literal) if matches!(literal.value, sqlparser::ast::Value::NationalStringLiteral(_)) => {
+            Some("bpchar".to_owned())
+        }
         Expr::CompoundFieldAccess { root, .. } => weak(root),
         Expr::Case { .. } => Some("case".to_owned()),
         _ => None,
@@ -62,7 +65,12 @@ fn type_label(data_type: &DataType) -> Option<String> {
     match (type_of(data_type), data_type) {
         (Ok(ty), _) => Some(ty.element().catalog_name()),
         (_, DataType::Custom(name, _)) => parts_of(name).pop(),
-        (_, DataType::Array(ArrayElemTypeDef::SquareBracket(element, _))) => type_label(element),
+        (
+            _,
+            DataType::Array(
+                ArrayElemTypeDef::SquareBracket(element, _) | ArrayElemTypeDef::Qualified(element, _),
+            ),
+        ) => type_label(element),
         _ => None,
     }
 }

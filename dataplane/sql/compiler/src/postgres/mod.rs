@@ -8,7 +8,7 @@ pub(crate) mod define;
 pub(crate) mod extensions;
 pub(crate) mod labels;
 pub(crate) mod session;
-mod syntax;
+pub(crate) mod syntax;
 
 use crate::analyze::aggregate::Decoration;
 use crate::analyze::{Analyzer, Field, Typed};
@@ -116,7 +116,16 @@ impl Dialect for Postgres {
     }
 
     fn variable_type(&self, schema: &Schema, reader: &mut Reader) -> Result<Type> {
-        Ok(reader.ty(schema)?.0)
+        let (ty, domain) = reader.ty(schema)?;
+        match schema
+            .domain(domain)
+            .is_some_and(|domain| domain.is_required || !domain.checks.is_empty())
+        {
+            true => Err(Error::unsupported(
+                "a domain with constraints as the type of a variable",
+            )),
+            false => Ok(ty),
+        }
     }
 
     fn for_variable(&self, analyzer: &mut Analyzer<'_>, mut value: Typed, ty: Type) -> Result<Typed> {

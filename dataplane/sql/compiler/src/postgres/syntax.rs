@@ -2,7 +2,7 @@
 
 use crate::grammar::{self, as_in};
 use crate::reader::{syntax, too_complex};
-use orion_sql_types::Result;
+use orion_sql_types::{Error, Result, state};
 use sqlparser::ast::Expr;
 use sqlparser::dialect::{BindPlaceholderStyle, Dialect, PostgreSqlDialect, Precedence};
 use sqlparser::keywords::Keyword;
@@ -23,24 +23,118 @@ pub(crate) fn tokens(text: &str, count_max: usize) -> Result<Vec<TokenWithSpan>>
         .tokenize_with_location_into_buf_with_mapper(&mut tokens, counted)
         .map_err(|error| syntax(error.into()))?;
     strengthen_locks(&mut tokens);
-    Ok(split_signs(tokens))
+    unwrap_operators(&mut tokens);
+    Ok(split_tokens(tokens))
 }
-/// Reads `j->-1` as `j -> -1`. The tokenizer takes the sign for a part of the operator.
-fn split_signs(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
-    let arrow = |token: &TokenWithSpan| match &token.token {
-        Token::CustomBinaryOperator(text) if text == "->-" => Some(Token::Arrow),
-        Token::CustomBinaryOperator(text) if text == "->>-" => Some(Token::LongArrow),
+
+/// Syntax of PostgreSQL that the parser lacks, with its name. In a pattern, `'` is a string, `0` a number,
+/// and `…` any lexemes.
+const LACKING: &[(&str, &str)] = &[
+    (" VARIADIC ", "VARIADIC"),
+    (" INTERVAL ( 0 ) ' ", "an interval with a precision"),
+    (" AT LOCAL ", "AT LOCAL"),
+    (" UESCAPE ", "UESCAPE"),
+    (" SUBSTRING (… SIMILAR ", "SUBSTRING with SIMILAR"),
+    (" ON CONFLICT (… (… DO ", "ON CONFLICT with an expression"),
+    (" ON CONFLICT (… COLLATE ", "ON CONFLICT with a collation"),
+    (
+        " INSERT INTO … [ 0 ] … ) ",
+        "a subscript in the target of a write",
+    ),
+    (" SET … ] = ", "a subscript in the target of a write"),
+    (" ALL ( VALUES ", "ALL with VALUES"),
+    (" ANY ( VALUES ", "ANY with VALUES"),
+    (" @ @ ANY ( ", "@@ with ANY"),
+    (" OVER (… EXCLUDE ", "EXCLUDE in a frame"),
+    (" WINDOW … EXCLUDE ", "EXCLUDE in a frame"),
+    (" FIRST BY ", "SEARCH in a recursive query"),
+    (" ) CYCLE ", "CYCLE in a recursive query"),
+    (" FROM … ) AS ( ", "a list of columns with types"),
+    (" AS EXECUTE ", "CREATE TABLE with EXECUTE"),
+    (" U & ", "an escape of Unicode in a name"),
+    (" ) . * ", "the star of an expression"),
+    (" FETCH FIRST ( ", "FETCH FIRST with an expression"),
+    (" INDEX …_OPS ( ", "a parameter of an operator class"),
+];
+
+/// Turns a syntax error into a refusal, if the statement has syntax that only the parser lacks.
+pub(crate) fn excused(error: Error, text: &str) -> Error {
+    if error.state != state::SYNTAX_ERROR {
+        return error;
+    }
+    let mut words = String::from(" ");
+    for (at, _) in orion_lexer::postgres::tokens(text).filter(|(_, is_blank)| !is_blank) {
+        match &text[at] {
+            word if word.ends_with('\'') => words.push('\''),
+            word if word.starts_with(|first: char| first.is_ascii_digit()) => words.push('0'),
+            word => words += &word.to_ascii_uppercase(),
+        }
+        words.push(' ');
+    }
+    let is_there = |pattern: &str| {
+        let rest = pattern.split('…').try_fold(&*words, |rest, part| {
+            Some(&rest[rest.find(part)? + part.len() - 1..])
+        });
+        rest.is_some()
+    };
+    let found = LACKING.iter().find(|(pattern, _)| is_there(pattern));
+    found.map_or(error, |(_, name)| Error::unsupported(name))
+}
+
+/// Turns `OPERATOR(pg_catalog.=) ANY`, which the parser lacks, into `= ANY`.
+fn unwrap_operators(tokens: &mut [TokenWithSpan]) {
+    let is = |token: &TokenWithSpan, keywords: &[Keyword]| matches!(&token.token, Token::Word(word) if keywords.contains(&word.keyword));
+    for start in 0..tokens.len() {
+        if !is(&tokens[start], &[Keyword::OPERATOR]) {
+            continue;
+        }
+        let visible =
+            (start + 1..tokens.len()).filter(|at| !matches!(tokens[*at].token, Token::Whitespace(_)));
+        if let [open, _, dot, symbol, close, next] = Vec::from_iter(visible.take(6))[..]
+            && [open, dot, close].map(|at| &tokens[at].token)
+                == [&Token::LParen, &Token::Period, &Token::RParen]
+            && is(&tokens[next], &[Keyword::ANY, Keyword::SOME, Keyword::ALL])
+        {
+            for at in (start..=close).filter(|at| *at != symbol) {
+                tokens[at].token = Token::Whitespace(Whitespace::Space);
+            }
+        }
+    }
+}
+
+/// Reads `j->-1` as `j -> -1`, and ISNULL as IS NULL. The parser would take the sign for a part of the
+/// operator, and that word for an alias.
+fn split_tokens(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
+    let parts = |index: usize| match &tokens[index].token {
+        Token::CustomBinaryOperator(text) if text == "->-" => Some([Token::Arrow, Token::Minus]),
+        Token::CustomBinaryOperator(text) if text == "->>-" => Some([Token::LongArrow, Token::Minus]),
+        Token::Word(word) if word.quote_style.is_none() && word.value.eq_ignore_ascii_case("isnull") => {
+            match &tokens[..index]
+                .iter()
+                .rfind(|before| !matches!(before.token, Token::Whitespace(_)))?
+                .token
+            {
+                Token::Period | Token::LParen | Token::Comma => None,
+                Token::Word(word)
+                    if matches!(word.keyword, Keyword::AS | Keyword::SELECT | Keyword::FUNCTION) =>
+                {
+                    None
+                }
+                _ => Some(["IS", "NULL"].map(Token::make_keyword)),
+            }
+        }
         _ => None,
     };
-    if tokens.iter().all(|token| arrow(token).is_none()) {
+    if (0..tokens.len()).all(|index| parts(index).is_none()) {
         return tokens;
     }
-    let split = |token: TokenWithSpan| match arrow(&token) {
-        Some(arrow) => [arrow, Token::Minus].map(|it| Some(TokenWithSpan::new(it, token.span))),
-        None => [Some(token), None],
+    let split = |(index, token): (usize, &TokenWithSpan)| match parts(index) {
+        Some(parts) => parts.map(|part| Some(TokenWithSpan::new(part, token.span))),
+        None => [Some(token.clone()), None],
     };
-    tokens.into_iter().flat_map(split).flatten().collect()
+    tokens.iter().enumerate().flat_map(split).flatten().collect()
 }
+
 /// Turns FOR NO KEY UPDATE and FOR KEY SHARE, which the parser lacks, into FOR UPDATE and FOR SHARE.
 fn strengthen_locks(tokens: &mut [TokenWithSpan]) {
     use Keyword::{FOR, KEY, NO, SHARE, UPDATE};
@@ -115,7 +209,14 @@ impl Dialect for Syntax {
         let mut tokens = (start..)
             .map(|index| &parser.token_at(index).token)
             .filter(|token| !matches!(token, Token::Whitespace(_)));
-        (tokens.next()? == &Token::LParen && tokens.next()? == &Token::LParen).then_some(())?;
+        match (tokens.next()?, tokens.next()?) {
+            (Token::LParen, Token::LParen) => {}
+            // The parser would drop the precision.
+            (Token::Word(word), Token::LParen) if word.keyword == Keyword::INTERVAL => {
+                return Some(parser.expected("a string", parser.peek_nth_token(1)));
+            }
+            _ => return None,
+        }
         let mut depth = 1;
         while depth > 0 {
             orion_heap::checkpoint(4);

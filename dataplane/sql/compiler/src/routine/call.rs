@@ -174,7 +174,7 @@ impl<'a> Analyzer<'a> {
             }
             [(_, routine, places), ..] => (*routine, places),
         };
-        self.note_name(name, &routine.name);
+        self.note_name(name, routine.oid, &routine.name);
         let mut arguments = Vec::new();
         for (input, place) in routine.inputs().zip(places) {
             let value = match place {
@@ -283,8 +283,7 @@ impl<'a> Analyzer<'a> {
         let mut value = self.expr(expr)?;
         if let (Some(Value::Text(text)), Expr::Value(literal)) = (value.value(), expr) {
             let name = self.schema.name_of(&reader::read(text, Reader::path)?)?;
-            self.schema.counter_named(&name)?;
-            self.note_literal(literal.span, &name);
+            self.note_literal(literal.span, self.schema.counter_named(&name)?.oid, &name);
             return Ok(Typed::text(&self.schema.full_path(&name)));
         }
         if value.ty.scalar().is_some_and(Base::is_whole) {

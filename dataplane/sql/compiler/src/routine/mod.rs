@@ -287,10 +287,15 @@ impl Schema {
     /// The columns of a routine's result. A single value has no name.
     pub fn result_shape(&self, routine: &Routine) -> Result<Shape> {
         match &routine.returns {
-            Returns::Outputs => Ok(routine
-                .outputs()
-                .map(|output| (output.name.clone(), output.ty))
-                .collect()),
+            Returns::Outputs => {
+                let mut shape =
+                    Vec::from_iter(routine.outputs().map(|output| (output.name.clone(), output.ty)));
+                if shape.len() > 1 {
+                    let nameless = shape.iter_mut().zip(1..).filter(|((name, _), _)| name.is_empty());
+                    nameless.for_each(|((name, _), number)| *name = format!("column{number}"));
+                }
+                Ok(shape)
+            }
             Returns::Value(ty) => Ok(vec![(String::new(), *ty)]),
             Returns::Row(table) => self.row_shape(table),
             Returns::Trigger => Err(Error::new(

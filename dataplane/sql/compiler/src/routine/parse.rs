@@ -81,6 +81,9 @@ pub(super) fn procedural(text: &str, modes: Option<Modes>) -> Result<Program> {
         _ if parser.is_mysql => Conflict::UseVariable,
         _ => Conflict::Error,
     };
+    if parser.take("#") {
+        return Err(Error::unsupported(format_args!("the option #{}", parser.word(0))));
+    }
     let body = vec![parser.statement()?];
     parser.take(";");
     match parser.word(0).is_empty() && (parser.is_mysql || matches!(body[0], Statement::Block { .. })) {
@@ -385,7 +388,7 @@ impl<'t> Parser<'t> {
         while self.sees("INTO")
             && is_among(
                 &self.text[self.lexemes[self.at - 1].clone()],
-                "INSERT REPLACE IGNORE MERGE",
+                "INSERT REPLACE IGNORE MERGE DELAYED LOW_PRIORITY HIGH_PRIORITY",
             )
         {
             self.at += 1;
@@ -665,8 +668,9 @@ impl<'t> Parser<'t> {
             .then(|| self.condition())
             .transpose()?
             .flatten();
-        let mut code = select(&string(code.ok_or_else(|| self.unexpected())?));
+        let code = select(&string(code.ok_or_else(|| self.unexpected())?));
         let mut message = select("'Unhandled user-defined exception condition'");
+        let mut number = select(if code.contains("'02") { "1643" } else { "1644" });
         let level = if code.contains("'01") {
             "WARNING"
         } else {
@@ -681,10 +685,12 @@ impl<'t> Parser<'t> {
         {
             match name.as_str() {
                 "message_text" => message = value,
-                "mysql_errno" => code = select(&format!("concat('M', lpad(({value}), 4, '0'))")),
+                "mysql_errno" => number = value,
                 _ => {}
             }
         }
+        // The MySQL port takes the number out again.
+        let message = select(&format!("concat(({message}), ' (MySQL error ', ({number}), ')')"));
         let options = vec![("errcode".to_owned(), code), ("message".to_owned(), message)];
         Ok(Statement::Raise {
             level,

@@ -15,6 +15,8 @@ pub struct Context {
     pub zone: String,
     /// The name of the database, for MySQL's dialect.
     pub database: String,
+    /// The tables that the statement changes only by foreign keys, which fires none of MySQL's triggers.
+    pub cascaded_tables: Vec<String>,
     /// The value of [`Argument::Session`](orion_sql_compiler::Argument::Session).
     pub session: String,
     /// The `search_path`.
@@ -23,8 +25,8 @@ pub struct Context {
     pub pid: i32,
     /// What `currval` returns, by the names of the sequences in SQLite.
     pub numbers: BTreeMap<String, i64>,
-    /// What `lastval` returns.
-    pub last_number: Option<i64>,
+    /// The sequence whose number `lastval` returns.
+    pub last_drawn: Option<String>,
     /// The sequence that stands for the rowids which the statement generates.
     pub numbered: Option<String>,
 }

@@ -58,6 +58,8 @@ fn catches(codes: &[&str], error: &Error) -> bool {
             .is_some_and(|class| error.state.starts_with(class))
     };
     match codes {
+        // PostgreSQL may have had no error here.
+        _ if error.state == state::FEATURE_NOT_SUPPORTED => codes.contains(&error.state),
         [] => !matches!(error.state, state::QUERY_CANCELED | state::ASSERT_FAILURE),
         _ => codes.contains(&error.state) || codes.iter().any(is_of_class),
     }
@@ -145,6 +147,9 @@ impl Interpreter {
         };
         if routine.is_sql {
             self.body(&program.body).await?;
+            if matches!(self.gives, Gives::Nothing) && !routine.is_set {
+                return Ok(vec![vec![Value::Null]]);
+            }
         } else if !self.procedural(program).await? && needs_return {
             return Err(Error::new(
                 state::FUNCTION_EXECUTED_NO_RETURN_STATEMENT,

@@ -23,10 +23,14 @@ use orion_sql_types::{Error, Result, Zone, raw, state};
 use parking_lot::Mutex;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Poll, Waker};
 
 /// LIMIT: how deeply routines and triggers may call each other.
 pub const DEPTH_MAX: usize = 32;
+
+/// How many functions, triggers and blocks the process has begun.
+pub static RUNS: AtomicU64 = AtomicU64::new(0);
 
 /// The rows of a routine. A trigger has the row to write, unless that is to be skipped.
 pub type Outcome = Vec<Vec<Value>>;
@@ -131,6 +135,7 @@ impl Run {
     }
 
     fn new(program: Arc<Program>, subject: Subject, zone: Arc<Zone>) -> Run {
+        RUNS.fetch_add(1, Ordering::Relaxed);
         let mailbox = Mailbox::default();
         let interpreter = Interpreter::new(mailbox.clone(), &program, zone);
         let future = Box::pin(async move { interpreter.run(&program, subject).await });

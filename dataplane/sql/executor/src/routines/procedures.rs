@@ -147,6 +147,10 @@ pub(super) struct State {
     zone: Arc<Zone>,
     schema: Option<Schema>,
     depth: usize,
+    /// How many of those levels are triggers.
+    triggers: i64,
+    /// The tables whose triggers in MySQL's dialect are running.
+    busy_tables: Vec<String>,
     /// The row that the last trigger has returned.
     new: Vec<Value>,
     /// The notes of numbers, in the order of their last change, and then those of notices.
@@ -168,6 +172,8 @@ impl State {
             zone,
             schema: None,
             depth: 0,
+            triggers: 0,
+            busy_tables: Vec::new(),
             new: Vec::new(),
             numbers: Vec::new(),
         }
@@ -255,6 +261,7 @@ impl Caller<'_> {
             ("fire", [Value::Text(name), Value::Text(event), rows @ ..]) if self.may_write => {
                 self.fire(name, event, rows)
             }
+            ("depth", []) => Ok(Value::Integer(self.state(|state| state.triggers))),
             ("notify", [channel, payload]) => self.notify(channel, payload),
             ("rank" | "label" | "labels" | "at" | "range", [Value::Integer(oid), rest @ ..]) => {
                 Ok(enumerated(&self.schema()?, action, *oid as u32, rest)?)
@@ -296,7 +303,9 @@ impl Caller<'_> {
     pub(super) fn note_number(&self, name: &str, number: i64, is_drawn: bool) {
         self.noting(|state, notes| {
             state.context.numbers.insert(name.to_owned(), number);
-            state.context.last_number = is_drawn.then_some(number).or(state.context.last_number);
+            if is_drawn {
+                state.context.last_drawn = Some(name.to_owned());
+            }
             if let Some(index) = state.numbers.iter().position(|known| known == name) {
                 state.numbers.remove(index);
                 notes.remove(index);
@@ -447,6 +456,11 @@ impl Caller<'_> {
                 Some(rows[rows.len() / 2..].to_vec()),
             ),
         };
+        let is_cascaded = self.state(|state| state.context.cascaded_tables.contains(&trigger.table));
+        if is_cascaded && program.modes.is_some() {
+            self.state(|state| state.new = new.unwrap_or_default());
+            return Ok(Value::Integer(1));
+        }
         let rowid = schema.identity_of(&trigger.table).1;
         let before = rowid.and_then(|index| new.as_ref()?.get(index).cloned());
         // MySQL shows a number that is yet to be generated as zero.
@@ -468,10 +482,16 @@ impl Caller<'_> {
             old,
             new,
         };
-        let Some(mut row) = self
-            .drive(program, Subject::Trigger(Box::new(firing)), &seen)?
-            .pop()
-        else {
+        let outer = self.state(|state| {
+            let count = state.busy_tables.len();
+            state
+                .busy_tables
+                .extend(program.modes.map(|_| trigger.table.clone()));
+            count
+        });
+        let outcome = self.drive(program, Subject::Trigger(Box::new(firing)), &seen);
+        self.state(|state| state.busy_tables.truncate(outer));
+        let Some(mut row) = outcome?.pop() else {
             return Ok(Value::Integer(0));
         };
         if let Some(index) = stand_in.filter(|index| row.get(*index) == Some(&Value::Integer(0))) {
@@ -501,9 +521,10 @@ impl Caller<'_> {
         if depth == DEPTH_MAX {
             return Err(too_deep().into());
         }
-        self.state(|state| state.depth = depth + 1);
+        let triggers = i64::from(matches!(subject, Subject::Trigger(_)));
+        self.state(|state| (state.depth, state.triggers) = (depth + 1, state.triggers + triggers));
         let outcome = self.answer(Run::new(program, subject, Arc::clone(&zone)), schema, &zone);
-        self.state(|state| state.depth = depth);
+        self.state(|state| (state.depth, state.triggers) = (depth, state.triggers - triggers));
         outcome
     }
 
@@ -578,11 +599,22 @@ impl Caller<'_> {
                 Error::unsupported(format_args!("{} in a trigger or within a query", plan.tag)).into(),
             );
         }
+        let is_busy = |table: &&String| self.state(|state| state.busy_tables.contains(table));
+        if let Some(table) = plan.written_tables.iter().find(is_busy) {
+            let message = format_args!(
+                "Can't update table '{table}' in a trigger, because the statement that fired it uses that table"
+            );
+            return Err(Error::new(state::TABLE_IN_USE, message).into());
+        }
         if plan.effect == Effect::Writes && !self.may_write {
             return Err(read_only().into());
         }
         let outer = self.state(|state| std::mem::replace(&mut state.context.numbered, plan.numbered.clone()));
+        let cascade =
+            |tables| self.state(|state| std::mem::replace(&mut state.context.cascaded_tables, tables));
+        let cascaded = cascade(plan.cascaded_tables.clone());
         let result = self.steps(&plan, statement, writes);
+        cascade(cascaded);
         self.state(|state| state.context.numbered = outer);
         let mut result = result?;
         if let Some(name) = plan.numbered.as_ref().filter(|_| result.changed > Some(0)) {

@@ -84,9 +84,8 @@ impl Caller<'_> {
                 "currval or lastval within a statement that draws from \"{own}\""
             ))
             .into()),
-            (_, None) => state
-                .context
-                .last_number
+            (_, None) => (state.context.last_drawn.as_ref())
+                .and_then(|name| state.context.numbers.get(name).copied())
                 .ok_or_else(|| undefined("lastval is not yet defined in this session")),
             (_, Some(name)) => {
                 let number = state.context.numbers.get(name).copied();

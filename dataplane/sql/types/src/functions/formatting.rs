@@ -2,36 +2,11 @@
 
 use super::{Call, Function, strict};
 use crate::raw::IntoValue;
-use crate::time::{HOUR, MINUTE, SECOND};
+use crate::time::{DAYS, HOUR, MINUTE, MONTHS, SECOND};
 use crate::{Error, Result, Value};
 use chrono::Datelike;
 
 pub(super) static FUNCTIONS: &[Function] = &[strict("to_char S text -> text", to_char)];
-
-const MONTHS: [&str; 12] = [
-    "January",
-    "February",
-    "March",
-    "April",
-    "May",
-    "June",
-    "July",
-    "August",
-    "September",
-    "October",
-    "November",
-    "December",
-];
-
-const DAYS: [&str; 7] = [
-    "Sunday",
-    "Monday",
-    "Tuesday",
-    "Wednesday",
-    "Thursday",
-    "Friday",
-    "Saturday",
-];
 
 /// The patterns that PostgreSQL has beyond those below. They must not be taken for shorter ones or for text.
 const REFUSED: [&str; 9] = ["SSSS", "IDDD", "Y,YYY", "YYY", "IYY", "FF", "TH", "TM", "TZ"];

@@ -4,6 +4,7 @@
 //! MySQL's dialect.
 
 mod arrays;
+mod clocks;
 mod crypto;
 mod formatting;
 mod jsons;
@@ -94,10 +95,17 @@ static HELPERS: &[Function] = &[
     }),
 ];
 
-static RECENT: [&[Function]; 4] = [
+static RECENT: [&[Function]; 11] = [
+    clocks::FUNCTIONS,
+    patterns::RECENT,
+    strings::RECENT,
     crypto::FUNCTIONS,
     networks::FUNCTIONS,
     search::FUNCTIONS,
+    mysql::calendar::FUNCTIONS,
+    mysql::documents::FUNCTIONS,
+    mysql::encodings::FUNCTIONS,
+    mysql::lists::FUNCTIONS,
     mysql::search::FUNCTIONS,
 ];
 

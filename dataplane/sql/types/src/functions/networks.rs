@@ -6,9 +6,7 @@ use crate::raw::IntoValue;
 use crate::{Base, Error, Result, Value};
 
 pub(super) static FUNCTIONS: &[Function] = &[
-    strict("host inet -> text", |call| {
-        address(call, 0)?.ip.to_string().into_value()
-    }),
+    strict("host inet -> text", |call| address(call, 0)?.host().into_value()),
     strict("family inet -> int4", |call| {
         if address(call, 0)?.ip.is_ipv4() { 4_i64 } else { 6 }.into_value()
     }),
@@ -24,15 +22,11 @@ pub(super) static FUNCTIONS: &[Function] = &[
     }),
     strict("netmask inet -> inet", |call| {
         let address = address(call, 0)?;
-        address
-            .with_bits(!address.host_mask())
-            .ip
-            .to_string()
-            .into_value()
+        address.with_bits(!address.host_mask()).host().into_value()
     }),
     strict("hostmask inet -> inet", |call| {
         let address = address(call, 0)?;
-        address.with_bits(address.host_mask()).ip.to_string().into_value()
+        address.with_bits(address.host_mask()).host().into_value()
     }),
     strict("set_masklen inet int4 -> inet", |call| {
         result(call, with_prefix(call)?)

@@ -54,6 +54,20 @@ pub(super) static FUNCTIONS: &[Function] = &[
     }),
 ];
 
+/// Each match is the text of an array of its groups.
+pub(super) static RECENT: &[Function] = &[strict("_matches text text text -> text[]", |call| {
+    let (text, flags) = (call.text(0)?, call.text(2)?);
+    let regex = compiled(call, flags)?;
+    let shown = |found: Result<Captures>| {
+        let groups = call.array_of(groups_of(&found?, text))?;
+        crate::text::output(crate::raw(&groups), call.result, &call.zone)?
+            .into_owned()
+            .into_value()
+    };
+    let count = if flags.contains('g') { usize::MAX } else { 1 };
+    crate::array::write(regex.matches(text, count).map(shown), call.result)
+})];
+
 /// Converts a pattern of `LIKE` to one of SQLite's `GLOB`, which heeds case.
 pub fn like_to_glob(pattern: &str, escape: &str) -> Result<String> {
     let invalid = |message| Error::new(state::INVALID_ESCAPE_SEQUENCE, message);
@@ -303,10 +317,12 @@ impl Compiled {
 /// The groups of the first match, or the match itself if the expression has none.
 fn groups<'a>(text: &'a str, regex: &Compiled) -> Result<Option<Vec<Option<&'a str>>>> {
     let found = regex.matches(text, 1).next().transpose()?;
-    Ok(found.map(|found| {
-        let groups = found.iter().skip(usize::from(found.group_len() > 1));
-        groups.map(|span| span.map(|span| &text[span.range()])).collect()
-    }))
+    Ok(found.map(|found| groups_of(&found, text)))
+}
+
+fn groups_of<'a>(found: &Captures, text: &'a str) -> Vec<Option<&'a str>> {
+    let groups = found.iter().skip(usize::from(found.group_len() > 1));
+    groups.map(|span| span.map(|span| &text[span.range()])).collect()
 }
 
 fn first_match(call: &Call<'_>) -> Result<Value> {

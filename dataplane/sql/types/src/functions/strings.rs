@@ -174,6 +174,19 @@ pub(super) static FUNCTIONS: &[Function] = &[
     lax("array_to_string array text text -> text", array_to_string),
 ];
 
+pub(super) static RECENT: &[Function] = &[lax("_concat_record any ... -> text", |call| {
+    let is_special = |letter: char| "\"\\(),".contains(letter) || letter.is_ascii_whitespace();
+    let field = |index| {
+        Ok(match call.output(index)? {
+            Some(text) if text.is_empty() || text.contains(is_special) => {
+                format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\"\"")).into()
+            }
+            text => text.unwrap_or_default(),
+        })
+    };
+    text::enclosed("(", (0..call.arguments.len()).map(field), ",", ")").into_value()
+})];
+
 /// Splits a text after so many characters. A negative count is taken from the end.
 fn cut(text: &str, count: i64) -> (&str, &str) {
     let mut starts = text.char_indices().map(|(start, _)| start);
@@ -227,36 +240,55 @@ fn format(call: &Call<'_>) -> Result<Value> {
     if !call.has(0) {
         return Ok(Value::Null);
     }
-    let (mut letters, mut out, mut next) = (call.text(0)?.chars(), String::new(), 0);
-    while let Some(letter) = letters.next() {
-        let kind = match (letter, (letter == '%').then(|| letters.next()).flatten()) {
-            ('%', Some(kind @ ('s' | 'I' | 'L'))) => kind,
-            ('%', kind) if kind != Some('%') => {
-                return Err(Error::unsupported("a format other than %s, %I and %L"));
-            }
-            _ => {
-                out.push(letter);
-                continue;
-            }
+    let (mut rest, mut out, mut next) = (call.text(0)?, String::new(), 0);
+    let number = |rest: &mut &str| {
+        let (digits, after) = rest.split_at(rest.bytes().take_while(u8::is_ascii_digit).count());
+        *rest = after;
+        (!digits.is_empty()).then(|| digits.parse().unwrap_or(usize::MAX))
+    };
+    while let Some((before, after)) = rest.split_once('%') {
+        orion_heap::checkpoint(8);
+        out += before;
+        if let Some(after) = after.strip_prefix('%') {
+            (out, rest) = (out + "%", after);
+            continue;
+        }
+        rest = after;
+        (next, rest) = match (number(&mut rest), rest.strip_prefix('$')) {
+            (Some(position), Some(after)) => (position, after),
+            _ => (next + 1, after),
         };
-        next += 1;
-        orion_heap::checkpoint(1);
-        if next == call.arguments.len() {
+        let is_left = rest.starts_with('-');
+        rest = rest.trim_start_matches('-');
+        let width = number(&mut rest).unwrap_or(0);
+        if rest.starts_with('*') {
+            return Err(Error::unsupported("a width from an argument in format()"));
+        }
+        if !(1..call.arguments.len()).contains(&next) {
             return Err(Error::invalid_argument("too few arguments for format()"));
         }
-        match (kind, call.output(next)?) {
-            ('s', text) => out += &text.unwrap_or_default(),
-            ('L', text) => out += &text.map_or("NULL".to_owned(), |text| quote_literal(&text)),
-            (_, Some(text)) => out += &quote_identifier(&text),
-            (_, None) => {
+        let shown = match (rest.chars().next(), call.output(next)?) {
+            (Some('s'), text) => text.unwrap_or_default().into_owned(),
+            (Some('L'), text) => text.map_or("NULL".to_owned(), |text| quote_literal(&text)),
+            (Some('I'), Some(text)) => quote_identifier(&text).into_owned(),
+            (Some('I'), None) => {
                 return Err(Error::new(
                     state::NULL_VALUE_NOT_ALLOWED,
                     "NULL cannot be formatted as a name",
                 ));
             }
-        }
+            _ => return Err(Error::invalid_argument("unrecognized format() type specifier")),
+        };
+        rest = &rest[1..];
+        check_size(width.max(shown.len()).saturating_add(out.len()))?;
+        let padding = " ".repeat(width.saturating_sub(shown.chars().count()));
+        out.extend(if is_left {
+            [shown, padding]
+        } else {
+            [padding, shown]
+        });
     }
-    out.into_value()
+    (out + rest).into_value()
 }
 
 /// Quotes a name if PostgreSQL would.

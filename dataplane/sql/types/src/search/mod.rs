@@ -8,6 +8,7 @@ mod words;
 pub(crate) use query::{Operator, Query};
 pub(crate) use rank::{Weights, cover_density, rank};
 pub(crate) use vector::{Position, Vector};
+pub use words::search_configurations;
 pub(crate) use words::{Language, tokens};
 
 use crate::{Error, Result, state};

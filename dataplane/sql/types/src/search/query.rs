@@ -194,8 +194,9 @@ impl Query {
         let (mut any, mut all, mut rest, mut is_negated) = (Query::Empty, Query::Empty, text, false);
         let mut has_operand = false;
         for _ in 0..PARTS_MAX {
-            rest = rest
-                .trim_start_matches(|letter: char| letter.is_ascii_whitespace() || "!&|()<".contains(letter));
+            rest = rest.trim_start_matches(|letter: char| {
+                letter.is_ascii_whitespace() || "!&|()<:".contains(letter)
+            });
             let words;
             (words, rest) = match rest.as_bytes().first() {
                 None => return Ok(any.with(Operator::Or, all)),
@@ -205,7 +206,7 @@ impl Query {
                 }
                 Some(b'"') => rest[1..].split_once('"').unwrap_or((&rest[1..], "")),
                 Some(_) => match rest.split_at(
-                    rest.find(|letter: char| letter.is_ascii_whitespace() || "\"!&|()<".contains(letter))
+                    rest.find(|letter: char| letter.is_ascii_whitespace() || "\"!&|()<:".contains(letter))
                         .unwrap_or(rest.len()),
                 ) {
                     (word, after)

@@ -88,8 +88,11 @@ pub(crate) fn cover_density(vector: &Vector, query: &Query, weights: Weights, fl
     }
     found.sort();
     found.dedup();
+    // A lexeme without positions belongs to no cover.
+    let mut placed = Vector(vector.0.clone());
+    placed.0.retain(|_, positions| !positions.is_empty());
     let matches = |first: usize, last: usize| {
-        query.matches(vector, &|at| {
+        query.matches(&placed, &|at| {
             (found[first].place..=found[last].place).contains(&at.place)
         })
     };

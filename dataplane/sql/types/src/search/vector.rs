@@ -30,9 +30,12 @@ impl Vector {
             vector.0.entry(lexeme.clone()).or_default();
             while letters.next_if_eq(&mark).is_some() {
                 let place = number(&mut letters).filter(|place| *place > 0)?;
-                let weight = letters
-                    .next_if(char::is_ascii_alphabetic)
-                    .map_or(Some(0), weight_of)?;
+                let mut weight = 0;
+                while let Some(letter) =
+                    letters.next_if(|letter| *letter == '*' || letter.is_ascii_alphabetic())
+                {
+                    weight = weight_of(if letter == '*' { 'a' } else { letter }).filter(|_| weight == 0)?;
+                }
                 vector.add(&lexeme, Position { place, weight });
                 mark = ',';
             }

@@ -23,6 +23,11 @@ const LANGUAGES: [(&str, Option<Algorithm>); 19] = [
     ("turkish", Some(Algorithm::Turkish)),
 ];
 
+/// The names of the configurations of the text search.
+pub fn search_configurations() -> impl Iterator<Item = &'static str> {
+    LANGUAGES.iter().map(|(name, _)| *name)
+}
+
 /// The English stop words of the Snowball project.
 const STOP_WORDS: &str = "a about above after again against all am an and any are as at be because been before being \
     below between both but by can did do does doing don down during each few for from further had has have having he \

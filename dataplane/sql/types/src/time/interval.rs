@@ -86,6 +86,14 @@ impl Interval {
             None => Interval::parse_words(lower.trim_start_matches('@')),
         };
         parsed.ok_or_else(|| {
+            // Such as `1-2`, `P0002-10-15` or `infinity`.
+            let has_pair = lower
+                .as_bytes()
+                .windows(3)
+                .any(|three| matches!(three, [b'0'..=b'9', b'-', b'0'..=b'9']));
+            if has_pair || lower.ends_with("infinity") {
+                return Error::unsupported(format_args!("the interval '{}'", excerpt(text)));
+            }
             let message = format_args!("invalid input syntax for type interval: \"{}\"", excerpt(text));
             Error::new(state::INVALID_DATETIME_FORMAT, message)
         })

@@ -21,6 +21,31 @@ pub(crate) const MINUTE: i64 = 60 * SECOND;
 pub(crate) const HOUR: i64 = 60 * MINUTE;
 pub(crate) const DAY: i64 = 24 * HOUR;
 
+pub(crate) const MONTHS: [&str; 12] = [
+    "January",
+    "February",
+    "March",
+    "April",
+    "May",
+    "June",
+    "July",
+    "August",
+    "September",
+    "October",
+    "November",
+    "December",
+];
+
+pub(crate) const DAYS: [&str; 7] = [
+    "Sunday",
+    "Monday",
+    "Tuesday",
+    "Wednesday",
+    "Thursday",
+    "Friday",
+    "Saturday",
+];
+
 /// The days from 0001-01-01 to 1970-01-01, plus one.
 const UNIX_DAY: i64 = 719_163;
 
@@ -105,10 +130,26 @@ impl Local {
             return Err(Error::unsupported(format_args!("the date '{rest}'")));
         }
         let date = take_date(&mut rest).transpose()?;
+        let is_time = date.is_none() && base == Base::Time && take_clock(&mut { rest }).is_some();
+        // PostgreSQL reads many more forms.
+        let unknown = || match text.contains(|letter: char| letter.is_ascii_digit()) {
+            true => {
+                let message = format_args!(
+                    "the form of \"{}\" is not supported; write it as 2024-03-01 10:00:00",
+                    excerpt(text)
+                );
+                Error::new(state::FEATURE_NOT_SUPPORTED, message)
+            }
+            false => invalid(),
+        };
+        if date.is_none() && !is_time {
+            return Local::parse(&with_iso_date(rest).ok_or_else(unknown)?, base, zone);
+        }
         if date.is_some() {
             rest = rest.strip_prefix(['T', 't']).unwrap_or(rest).trim_ascii_start();
         }
         let time = match rest.starts_with(|first: char| first.is_ascii_digit()) {
+            true if !rest.contains(':') => return Err(unknown()),
             true => Some(take_time(&mut rest).ok_or_else(invalid)?),
             false => None,
         };
@@ -116,7 +157,8 @@ impl Local {
             _ if rest.is_empty() => None,
             Some(seconds) => Some(Zone::east(seconds)),
             None if rest.starts_with(['+', '-']) => return Err(invalid()),
-            None => Some(Zone::of_text(rest).map_err(|_| invalid())?),
+            None if is_time && rest.contains('/') => return Err(invalid()),
+            None => Some(Zone::of_text(rest).map_err(|_| unknown())?),
         };
         if base == Base::Time {
             return time.map(Local).ok_or_else(invalid);
@@ -245,6 +287,33 @@ fn take_date(text: &mut &str) -> Option<Result<Local>> {
     };
     *text = rest;
     Some(Local::of_parts(year, month, day))
+}
+
+/// Rewrites a text that names its month and has a year of four digits, such as `Tue, 5 Mar 2024 10:00 GMT`.
+fn with_iso_date(text: &str) -> Option<String> {
+    let named = |names: &[&str], word: &str| {
+        names
+            .iter()
+            .position(|name| name.eq_ignore_ascii_case(word) || name[..3].eq_ignore_ascii_case(word))
+    };
+    let (mut year, mut month, mut day, mut others) = (None, None, None, Vec::new());
+    for word in text.split([' ', ',']).filter(|word| !word.is_empty()) {
+        let is_date = word.starts_with(char::is_alphanumeric) && word.matches('-').count() == 2;
+        for word in word.splitn(if is_date { 3 } else { 1 }, '-') {
+            let (field, value) = match (number(word, 1..=2), number(word, 4..=4), named(&MONTHS, word)) {
+                (Some(value), ..) => (&mut day, value),
+                (_, Some(value), _) => (&mut year, value),
+                (.., Some(index)) => (&mut month, index as i64 + 1),
+                _ if named(&DAYS, word).is_some() => continue,
+                _ => {
+                    others.push(word);
+                    continue;
+                }
+            };
+            field.replace(value).is_none().then_some(())?;
+        }
+    }
+    Some(format!("{:04}-{}-{} {}", year?, month?, day?, others.join(" ")))
 }
 
 /// Takes `H:M[:S[.fraction]]`, with any number of hours.
