@@ -85,12 +85,10 @@ DROP VIEW totals;
 DROP TABLE old;
 DROP TABLE t, old, u, copy;
 -- refused
-CREATE TABLE bad (a SET('x'));
+CREATE TABLE bad (a FLOAT(5,2));
 -- refused
 CREATE TABLE bad (a VARCHAR(5) COLLATE utf8mb4_turkish_ci);
 -- refused
-CREATE TABLE bad (a TEXT, FULLTEXT KEY (a));
+CREATE TABLE bad (a TEXT, FULLTEXT KEY (a) WITH PARSER mecab);
 -- refused
 CREATE TABLE bad (a INT) PARTITION BY HASH (a);
--- refused
-CREATE TEMPORARY TABLE bad (a INT);

@@ -37,11 +37,8 @@ SELECT name LIKE BINARY 'A%', name LIKE BINARY '__clair', data LIKE 'a_', REGEXP
     WEEK(day, 3), name = x'6170706c65' FROM item ORDER BY id;
 -- refused
 SELECT n FROM item ORDER BY doc;
--- refused
-SELECT day + 1 FROM item;
--- refused
-SELECT size + 0 FROM item;
+SELECT day + 1 FROM item ORDER BY id;
+SELECT size + 0 FROM item ORDER BY id;
 -- refused
 SELECT * FROM other.item;
--- refused
 SELECT id FROM item WHERE MATCH (note) AGAINST ('first');

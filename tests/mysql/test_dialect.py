@@ -12,7 +12,16 @@ from conftest import PROGRAMS
 from pymysql.constants import CLIENT
 
 HERE = pathlib.Path(__file__).parent
-COLLATIONS = {"cp850_general_ci": 4, "utf8mb4_bin": 46, "utf8mb4_unicode_ci": 224}
+COLLATIONS = {"cp850_general_ci": 4, "utf8mb4_bin": 46, "utf8mb4_unicode_ci": 224, "utf8mb4_turkish_ci": 233}
+DEFINITIONS = [
+    "SHOW FULL COLUMNS FROM film",
+    "SELECT table_name, table_collation, create_options, table_comment FROM information_schema.tables"
+    " WHERE table_schema = DATABASE() ORDER BY 1",
+    "SELECT table_name, index_name, column_name, sub_part, index_type, index_comment FROM information_schema.statistics"
+    " WHERE table_schema = DATABASE() ORDER BY 1, 2, 3",
+    "SELECT trigger_name, action_timing, event_manipulation, action_order, action_statement, sql_mode"
+    " FROM information_schema.triggers WHERE trigger_schema = DATABASE() ORDER BY 1",
+]
 SEED, ROUNDS = int(os.environ.get("ORION_SEED", "0")), int(os.environ.get("ORION_ROUNDS", "1000"))
 
 
@@ -23,20 +32,23 @@ def with_tables(ports, name, flags=0):
 
 
 @pytest.mark.parametrize(("script", "flags"),
-                         [("queries", 0), ("writes", 0), ("writes", CLIENT.FOUND_ROWS), ("definitions", 0), ("choices", 0)])
+                         [("queries", 0), ("writes", 0), ("writes", CLIENT.FOUND_ROWS), ("definitions", 0), ("choices", 0),
+                          ("functions", 0), ("triggers", 0), ("applications", 0), ("temporary", 0), ("pairs", 0)])
 def test_a_script_has_the_same_results(node, mysql, name, script, flags):
     differences = compare.run_script(with_tables([node.mysql, mysql], name, flags), HERE / f"{script}.sql")
     assert not differences, "\n".join(differences)
 
 
-@pytest.mark.parametrize(("collation", "error"), [("utf8mb4_bin", 1235), ("cp850_general_ci", 1235), ("utf8mb4_unicode_ci", None)])
-def test_a_collation_in_the_handshake_is_not_ignored(node, name, monkeypatch, collation, error):
+@pytest.mark.parametrize(("collation", "answer"), [("utf8mb4_turkish_ci", 1235), ("cp850_general_ci", 1235),
+                                                   ("utf8mb4_bin", [("0",)]), ("utf8mb4_unicode_ci", [("1",)])])
+def test_a_collation_in_the_handshake_is_not_ignored(node, name, monkeypatch, collation, answer):
     # PyMySQL would run SET NAMES, which Go's driver and mysql2 do not.
     monkeypatch.setattr(pymysql.Connection, "set_character_set", lambda *_: None)
     monkeypatch.setattr(pymysql.connections, "charset_by_name",
                         lambda _: types.SimpleNamespace(id=COLLATIONS[collation], encoding="utf8"))
     server = compare.Server(node.mysql, name)
-    assert server.ask("SELECT ('é' = 'É')").error == error
+    first = server.ask("SELECT ('é' = 'É')")
+    assert (first.error or first.rows) == answer
     assert server.ask("SET NAMES utf8mb4").error is None
     assert server.ask("SELECT ('é' = 'É')").rows == [("1",)]
 
@@ -51,7 +63,7 @@ def test_a_generated_query_has_the_same_result_or_is_refused(node, mysql, name):
 @pytest.mark.parametrize(("dump", "shell"), [(PROGRAMS / "mysqldump", PROGRAMS / "mysql"), ("mariadb-dump", "mariadb")])
 def test_a_dump_loads_and_loads_again(node, mysql, name, dump, shell):
     ours, theirs = (compare.Server(port, name) for port in (node.mysql, mysql))
-    for script in ["tables.sql", "writes.sql"]:
+    for script in ["tables.sql", "writes.sql", "dump.sql"]:
         for sql in (HERE / script).read_text().split(";\n"):
             if sql.strip() and not sql.startswith("-- refused"):
                 theirs.ask(sql)
@@ -68,16 +80,23 @@ def test_a_dump_loads_and_loads_again(node, mysql, name, dump, shell):
     for _ in range(2):
         run(shell, node.mysql, text=text)
     tables = [row[0] for row in theirs.ask("SHOW TABLES").rows]
-    assert len(tables) == 7
+    assert len(tables) == 12
 
     def rows(server):
         return [server.ask(f"SELECT * FROM {table} ORDER BY 1") for table in tables]
 
+    def definitions(server):
+        return [server.ask(sql).rows for sql in DEFINITIONS]
+
+    declared = definitions(theirs)
     assert rows(ours) == rows(theirs)
-    for sql in ["INSERT INTO item () VALUES ()", "INSERT INTO toy VALUES (9, 99)", "INSERT INTO account (email) VALUES ('APPLE')"]:
+    assert definitions(ours) == declared
+    for sql in ["INSERT INTO item () VALUES ()", "INSERT INTO toy VALUES (9, 99)", "INSERT INTO account (email) VALUES ('APPLE')",
+                "INSERT INTO film (title) VALUES ('later')", "DELETE FROM film WHERE id = 1"]:
         first, second = ours.ask(sql), theirs.ask(sql)
         assert first == second or first.error == second.error is not None
     # The other way round, with a row that only Orion has.
     assert ours.ask("INSERT INTO commits VALUES (1)").error is None
     run(PROGRAMS / "mysql", mysql, text=run(PROGRAMS / "mysqldump", node.mysql, "--single-transaction"))
     assert rows(ours) == rows(theirs)
+    assert definitions(theirs) == declared

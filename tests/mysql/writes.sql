@@ -133,5 +133,4 @@ SET sql_select_limit = DEFAULT;
 LOAD DATA LOCAL INFILE 'rows.csv' INTO TABLE kinds;
 -- refused
 REPLACE INTO child VALUES (2, NULL);
--- refused
 SELECT id INTO @one FROM item LIMIT 1;

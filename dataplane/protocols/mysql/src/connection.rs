@@ -4,15 +4,16 @@ use crate::Server;
 use crate::error::{self, own};
 use crate::executor::Executor;
 use crate::handshake::{self, Hello, MULTI_STATEMENTS};
-use crate::prepared::Prepared;
+use crate::prepared::{Prepared, parse, several_statements};
 use crate::rows::{self, Format, Reply};
 use crate::wire::{Fields, Wire};
 use bytes::BufMut;
 use orion_sql_compiler::Column;
-use orion_sql_compiler::mysql::{Command, Script, Slot, Statement};
+use orion_sql_compiler::mysql::{Script, Slot};
 use orion_sql_executor::{Error, state};
 use orion_sql_types::mysql::Class;
 use std::collections::BTreeMap;
+use tokio::time::{Instant, sleep_until};
 
 const QUIT: u64 = 1;
 const INIT_DB: u64 = 2;
@@ -37,6 +38,7 @@ struct Connection<'a> {
     executor: Executor<'a>,
     statements: BTreeMap<u32, Prepared>,
     last_statement: u32,
+    next_keep_alive: Option<Instant>,
 }
 
 /// Serves the connection until the client ends it, or until a fatal error.
@@ -48,33 +50,18 @@ pub(crate) async fn serve(wire: &mut Wire, server: &Server) -> Result<(), Error>
         server,
         statements: BTreeMap::new(),
         last_statement: 0,
+        next_keep_alive: None,
     };
     let ended = connection.run().await;
     connection.executor.reset().await;
     ended
 }
 
-fn several_statements() -> Error {
-    Error::syntax(
-        "the text has several statements, which this connection or command does not allow; nothing was run",
-    )
-}
-
-/// Returns the next statement, its class, and the rest of the script.
-fn parse(mut script: Script<'_>) -> Result<(Statement, Result<Command, Error>, Script<'_>), Error> {
-    let statement = script.take()?;
-    let command = Command::parse(&statement.text).map_err(Error::from);
-    Ok((statement, command, script))
-}
-
 impl Connection<'_> {
     async fn run(&mut self) -> Result<(), Error> {
         self.ok();
         loop {
-            let mut message = tokio::select! {
-            message = self.wire.receive() => message?,
-            error = self.executor.locks_lost(), if self.executor.has_locks() => return Err(error),
-            };
+            let mut message = self.receive().await?;
             orion_core::traffic::MYSQL.request();
             let handled = match message.integer(1)? {
                 QUIT => return Ok(()),
@@ -86,6 +73,24 @@ impl Connection<'_> {
                 Err(error) if error.is_fatal => return Err(error),
                 Err(error) => self.wire.put(&error::packet(&error)),
                 Ok(()) => {}
+            }
+        }
+    }
+
+    /// Waits for a message. Meanwhile it watches the named locks, and keeps the temporary tables alive.
+    async fn receive(&mut self) -> Result<Fields, Error> {
+        self.wire.flush().await?;
+        loop {
+            let interval = self.executor.keep_alive_interval();
+            let due = interval.map(|time| *self.next_keep_alive.get_or_insert_with(|| Instant::now() + time));
+            let is_due = async { sleep_until(due.unwrap_or_else(Instant::now)).await };
+            tokio::select! {
+                message = self.wire.receive() => return message,
+                error = self.executor.locks_lost(), if self.executor.has_locks() => return Err(error),
+                () = is_due, if due.is_some() => {
+                    self.next_keep_alive = None;
+                    Box::pin(self.executor.keep_alive()).await?;
+                }
             }
         }
     }
@@ -185,15 +190,8 @@ impl Connection<'_> {
     }
 
     async fn prepare(&mut self, text: &[u8]) -> Result<(), Error> {
-        let ((statement, command, rest), _charge) = self
-            .executor
-            .limits()
-            .run(text.len(), || parse(Script::new(text)))?;
-        let prepared = Prepared::new(statement, command?, &self.executor.memory)?;
-        if !rest.is_done() {
-            return Err(several_statements());
-        }
-        let (parameters, columns) = (prepared.parameters, self.executor.describe(&prepared).await?);
+        let (prepared, columns) = self.executor.prepare(text).await?;
+        let parameters = prepared.parameters;
         self.last_statement = self.last_statement.wrapping_add(1);
         self.statements.insert(self.last_statement, prepared);
         let mut head = vec![0];

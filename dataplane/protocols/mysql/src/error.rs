@@ -14,6 +14,7 @@ pub(crate) mod own {
     pub const NO_DATABASE: &str = "M1046";
     pub const UNKNOWN_COMMAND: &str = "M1047";
     pub const UNKNOWN_VARIABLE: &str = "M1193";
+    pub const COLUMN_COUNT: &str = "M1222";
     pub const WRONG_VARIABLE_VALUE: &str = "M1231";
     pub const ROW_IS_REFERENCED: &str = "M1451";
     pub const WRONG_LOCK_NAME: &str = "M3057";
@@ -55,7 +56,9 @@ pub(crate) fn number(condition: &str) -> (u16, &'static str) {
         state::LOCK_NOT_AVAILABLE | state::CANNOT_CONNECT_NOW => (1205, "HY000"),
         state::INVALID_PARAMETER_VALUE => (1210, "HY000"),
         state::SERIALIZATION_FAILURE | state::TRANSACTION_TIMEOUT | state::DEADLOCK_DETECTED => (1213, "40001"),
+        own::COLUMN_COUNT => (1222, "21000"),
         state::FEATURE_NOT_SUPPORTED => (1235, "42000"),
+        state::OPERAND_COLUMNS => (1241, "21000"),
         state::CARDINALITY_VIOLATION => (1242, "21000"),
         state::INVALID_SQL_STATEMENT_NAME => (1243, "HY000"),
         state::COLUMN_OUT_OF_RANGE => (1264, "22003"),
@@ -81,7 +84,7 @@ pub(crate) fn number(condition: &str) -> (u16, &'static str) {
         state::DEPENDENT_OBJECTS_STILL_EXIST => (3730, "HY000"),
         state::CHECK_VIOLATION => (3819, "HY000"),
         other => match other.strip_prefix('M').and_then(|it| it.parse().ok()) {
-            Some(number @ (1061 | 1067 | 1072 | 1075 | 1091 | 1170 | 1231 | 1701 | 3057 | 3143 | 4163)) => (number, "42000"),
+            Some(number @ (1061 | 1067 | 1072 | 1075 | 1091 | 1170 | 1231 | 1701 | 3057 | 3143 | 3149 | 4163)) => (number, "42000"),
             number => (number.unwrap_or(1105), "HY000"),
         },
     }

@@ -7,7 +7,7 @@ use crate::variables::Typed;
 use crate::wire::Fields;
 use bytes::Bytes;
 use orion_api::Value;
-use orion_sql_compiler::mysql::{Command, Slot, Statement};
+use orion_sql_compiler::mysql::{Command, Script, Slot, Statement};
 use orion_sql_executor::{Charge, Error, Memory, state};
 use orion_sql_types::Raw;
 use orion_sql_types::mysql::{Class, Strictness, convert};
@@ -109,6 +109,21 @@ impl Prepared {
             .map(parameter)
             .collect()
     }
+}
+
+pub(crate) fn several_statements() -> Error {
+    Error::syntax(
+        "the text has several statements, which this connection or command does not allow; nothing was run",
+    )
+}
+
+/// Returns the next statement, its class, and the rest of the script.
+pub(crate) fn parse(
+    mut script: Script<'_>,
+) -> Result<(Statement, Result<Command, Error>, Script<'_>), Error> {
+    let statement = script.take()?;
+    let command = Command::parse(&statement.text).map_err(Error::from);
+    Ok((statement, command, script))
 }
 
 /// Some drivers send binary data as a string.

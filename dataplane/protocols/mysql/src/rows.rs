@@ -113,7 +113,7 @@ fn type_of(column: &Column) -> (u8, u64) {
         Name::Timestamp => (code::TIMESTAMP, 19 + fraction),
         Name::Time => (code::TIME, 10 + fraction),
         Name::Json => (code::JSON, u32::MAX.into()),
-        Name::Enum => (code::STRING, 255),
+        Name::Enum | Name::Set => (code::STRING, 255),
         Name::Char | Name::Binary => (code::STRING, width),
         Name::Varchar | Name::Varbinary => (code::VAR_STRING, width),
         _ if ty.traits.name.is_none() => (code::VAR_STRING, 16_383),
@@ -141,6 +141,7 @@ fn definition(column: &Column, database: &str, out: &mut Vec<u8>) {
         (1 << 5, ty.traits.is_unsigned),
         (1 << 7, !is_text && !ty.class().is_number()),
         (1 << 8, ty.traits.name == Some(Name::Enum)),
+        (1 << 11, ty.traits.name == Some(Name::Set)),
     ];
     out.put_u8(12);
     out.put_u16_le(if is_text { UTF8 } else { BINARY });

@@ -16,9 +16,13 @@ pub(crate) const VERSION: &str = "8.4.0-Orion";
 const COLLATION: &str = "utf8mb4_0900_ai_ci";
 const SQL_MODE: &str = "ONLY_FULL_GROUP_BY,STRICT_TRANS_TABLES,NO_ZERO_IN_DATE,NO_ZERO_DATE,ERROR_FOR_DIVISION_BY_ZERO,NO_ENGINE_SUBSTITUTION";
 
-/// The other SQL modes that may be set. Where a lenient mode would clamp or cut a value, the statement fails.
-const OTHER_MODES: &str = "STRICT_ALL_TABLES,TRADITIONAL,NO_AUTO_VALUE_ON_ZERO,NO_AUTO_CREATE_USER,ALLOW_INVALID_DATES,\
-    NO_UNSIGNED_SUBTRACTION,NO_DIR_IN_CREATE,IGNORE_SPACE,";
+/// The SQL modes that may be set, in MySQL's order. Where a lenient mode would clamp or cut a value, the statement
+/// fails.
+const MODES: &str = "IGNORE_SPACE,ONLY_FULL_GROUP_BY,NO_UNSIGNED_SUBTRACTION,NO_DIR_IN_CREATE,NO_AUTO_VALUE_ON_ZERO,\
+STRICT_TRANS_TABLES,STRICT_ALL_TABLES,NO_ZERO_IN_DATE,NO_ZERO_DATE,ALLOW_INVALID_DATES,ERROR_FOR_DIVISION_BY_ZERO,\
+TRADITIONAL,NO_AUTO_CREATE_USER,NO_ENGINE_SUBSTITUTION";
+const TRADITIONAL: &str = "STRICT_TRANS_TABLES,STRICT_ALL_TABLES,NO_ZERO_IN_DATE,NO_ZERO_DATE,ERROR_FOR_DIVISION_BY_ZERO,\
+NO_ENGINE_SUBSTITUTION";
 
 const UNICODE: &str = "utf8mb4,utf8mb3,utf8,binary";
 const NO_LIMIT: &str = "9223372036854775807";
@@ -51,7 +55,7 @@ const SYSTEM: [(&str, &str, Rule); 56] = [
     ("character_set_system", "utf8mb3", Rule::Fixed),
     ("collation_connection", COLLATION, Rule::OneOf("utf8mb4_0900_ai_ci,utf8mb4_general_ci,utf8mb4_unicode_ci,\
         utf8mb4_unicode_520_ci,utf8mb4_uca1400_ai_ci,utf8mb3_general_ci,utf8mb3_unicode_ci,utf8_general_ci,utf8_unicode_ci,\
-        latin1_swedish_ci")),
+        latin1_swedish_ci,utf8mb4_bin,utf8mb4_0900_bin,utf8mb3_bin,utf8_bin")),
     ("collation_database", COLLATION, Rule::Fixed),
     ("collation_server", COLLATION, Rule::Fixed),
     ("consistent_snapshot", "OFF", Rule::Switch),
@@ -152,6 +156,8 @@ pub(crate) struct Variables {
     user: BTreeMap<String, (Typed, Charge)>,
     /// The number of the collation in the client's handshake, while it is in force and not supported.
     refused_collation: Option<u8>,
+    /// See [`Modes::ignores_generated`].
+    pub ignores_generated: bool,
 }
 
 fn definition(name: &str) -> Result<&'static (&'static str, &'static str, Rule), Error> {
@@ -190,11 +196,12 @@ fn accepted(default: &str, rule: Rule, value: &Value) -> Option<String> {
             .or(find("latin1,ascii", &text))
             .map(str::to_owned),
         Rule::Modes => {
-            let modes = text
-                .split(',')
-                .map(|it| find(SQL_MODE, it.trim()).or(find(OTHER_MODES, it.trim())));
-            let mut modes = modes.collect::<Option<Vec<_>>>()?;
-            modes.retain(|it| !it.is_empty());
+            let named = text.split(',').map(str::trim).filter(|name| !name.is_empty());
+            let mut named = named.map(|name| find(MODES, name)).collect::<Option<Vec<_>>>()?;
+            if named.contains(&"TRADITIONAL") {
+                named.extend(TRADITIONAL.split(','));
+            }
+            let modes = Vec::from_iter(MODES.split(',').filter(|mode| named.contains(mode)));
             Some(modes.join(","))
         }
     }
@@ -208,8 +215,13 @@ impl Variables {
         match collation {
             // These are Unicode's caseless ones, and the shells' choices in the C locale.
             0 | 33 | 45 | 192 | 214 | 224 | 246 | 255 | 8 | 11 => {}
-            // These heed case, or follow the rules of one language.
-            46 | 47 | 49 | 63 | 65 | 76 | 83 | 193.. => variables.refused_collation = Some(collation),
+            46 | 83 => drop(
+                variables
+                    .session
+                    .insert("collation_connection", "utf8mb4_bin".to_owned()),
+            ),
+            // These are binary ones of other sets, or follow the rules of one language.
+            47 | 49 | 63 | 65 | 76 | 193.. => variables.refused_collation = Some(collation),
             _ => {
                 let names = ["character_set_client", "character_set_results"];
                 variables
@@ -342,17 +354,21 @@ impl Variables {
 
     pub fn modes(&self) -> Modes {
         let has_mode = |mode: &str| self.text("sql_mode").unwrap_or(SQL_MODE).contains(mode);
-        let is_traditional = has_mode("TRADITIONAL");
-        let is_lenient = !is_traditional && !has_mode("STRICT_");
+
+        let is_lenient = !has_mode("STRICT_");
         let concat_bytes = self
             .text("group_concat_max_len")
             .and_then(|it| it.parse::<u32>().ok());
         Modes {
             is_lenient,
-            takes_zero_dates: is_lenient || !(is_traditional || has_mode("NO_ZERO_DATE")),
+            takes_zero_dates: is_lenient || !has_mode("NO_ZERO_DATE"),
+            heeds_case: self
+                .text("collation_connection")
+                .is_some_and(|name| name.ends_with("_bin")),
             allows_ungrouped: !has_mode("ONLY_FULL_GROUP_BY"),
             ignores_references: self.text("foreign_key_checks") == Some("OFF"),
             keeps_zero: has_mode("NO_AUTO_VALUE_ON_ZERO"),
+            ignores_generated: self.ignores_generated,
             subtracts_signed: has_mode("NO_UNSIGNED_SUBTRACTION"),
             concat_bytes: concat_bytes
                 .filter(|bytes| *bytes < u32::MAX)

@@ -91,7 +91,7 @@ impl Wire {
         }
     }
 
-    async fn flush(&mut self) -> Result<(), Error> {
+    pub async fn flush(&mut self) -> Result<(), Error> {
         if !self.output.is_empty() {
             self.socket.send_reading_ahead(&self.output).await?;
         }

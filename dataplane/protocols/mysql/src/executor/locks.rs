@@ -4,9 +4,13 @@
 
 use super::{Executor, selected};
 use crate::error::own;
+use crate::rows::Reply;
+use crate::variables::Typed;
 use orion_actions::locks::{Holder, Mode};
 use orion_api::Value;
+use orion_sql_compiler::mysql::{Script, Slot};
 use orion_sql_executor::{Error, state};
+use orion_sql_types::mysql::Class;
 use std::collections::HashMap;
 use std::time::Duration;
 use uuid::Uuid;
@@ -82,6 +86,33 @@ impl Executor<'_> {
             .release(held.values().map(|held| held.lease).collect())
             .await;
         held.values().map(|held| held.count).sum()
+    }
+
+    /// Runs a query of one call, and then one whose first parameter is the result.
+    pub(super) async fn around_lock(
+        &mut self,
+        call: &str,
+        query: &str,
+        mut parameters: Vec<Typed>,
+    ) -> Result<Reply, Error> {
+        let (call, query) = (
+            Script::new(call.as_bytes()).take()?,
+            Script::new(query.as_bytes()).take()?,
+        );
+        let count = call.slots.iter().filter(|slot| **slot == Slot::Parameter).count();
+        let mut rest = parameters.split_off(count.min(parameters.len()));
+        let result = match self.sql(&call, parameters).await? {
+            Reply::Rows(mut rows) => rows.rows.pop().and_then(|mut row| row.pop()),
+            Reply::Done(_) => None,
+        };
+        rest.insert(
+            0,
+            Typed {
+                value: result.unwrap_or(Value::Null),
+                ty: Class::Integer.ty(),
+            },
+        );
+        self.sql(&query, rest).await
     }
 
     /// Calls one of the functions for named locks.

@@ -2,6 +2,7 @@
 
 mod database;
 mod locks;
+mod named;
 mod steps;
 mod transaction;
 
@@ -19,9 +20,11 @@ use orion_api::Value;
 use orion_session::cancel::secret_of;
 use orion_sql_compiler::Column;
 use orion_sql_compiler::mysql::{Command, Operand, Script, Slot, Statement};
-use orion_sql_executor::{Error, Limits, Memory, Savepoint, state};
+use orion_sql_executor::{Charge, Error, Limits, Memory, Savepoint, state};
 use orion_sql_types::mysql::Class;
+use std::collections::HashMap;
 use std::net::IpAddr;
+use std::sync::Arc;
 use transaction::Transaction;
 
 const IN_TRANSACTION: u16 = 1;
@@ -45,6 +48,8 @@ pub(crate) struct Executor<'a> {
     /// Whether LOCK TABLES has run, and UNLOCK TABLES has not.
     has_locked_tables: bool,
     locks: Option<Locks>,
+    /// The statements of PREPARE, each with the charge for its name.
+    named: HashMap<String, (Arc<Prepared>, Charge)>,
     pub found_rows: i64,
     last_insert_id: i64,
     row_count: i64,
@@ -68,21 +73,31 @@ impl<'a> Executor<'a> {
         };
         wire.socket
             .log_in_to(database.as_ref().map(|it| it.stream.session()));
+        let memory = Memory::new(wire.socket.new_reservation());
         Ok(Executor {
+            database: database.filter(|it| !it.name.is_empty()),
+            ..Executor::new(server, client, address, memory)
+        })
+    }
+
+    /// Starts without a database.
+    pub fn new(server: &'a Server, client: Client, address: Option<IpAddr>, memory: Memory) -> Executor<'a> {
+        Executor {
             server,
             variables: Variables::of_handshake(client.handshake.collation),
             client,
             address,
-            database: database.filter(|it| !it.name.is_empty()),
+            database: None,
             transaction: None,
-            memory: Memory::new(wire.socket.new_reservation()),
+            memory,
             has_locked_tables: false,
             locks: None,
+            named: HashMap::new(),
             found_rows: 0,
             last_insert_id: 0,
             row_count: -1,
             warnings: Vec::new(),
-        })
+        }
     }
 
     pub fn database(&self) -> &str {
@@ -117,8 +132,12 @@ impl<'a> Executor<'a> {
     }
 
     pub async fn reset(&mut self) {
+        self.database
+            .iter_mut()
+            .for_each(|database| database.stream.unpin());
         self.roll_back().await;
         self.release_locks().await;
+        self.named.clear();
         (self.variables, self.has_locked_tables, self.last_insert_id) = (Variables::default(), false, 0);
     }
 
@@ -129,6 +148,11 @@ impl<'a> Executor<'a> {
         if self.has_begun() {
             return Err(Error::unsupported(
                 "a transaction cannot span databases; end it before USE",
+            ));
+        }
+        if self.is_pinned() {
+            return Err(Error::unsupported(
+                "USE with temporary tables is not supported; drop them first",
             ));
         }
         self.database = Some(self.other_database(name).await?);
@@ -173,7 +197,7 @@ impl<'a> Executor<'a> {
     }
 
     /// The columns of a prepared statement, as far as they are known without its parameters.
-    pub async fn describe(&mut self, prepared: &Prepared) -> Result<Vec<Column>, Error> {
+    async fn describe(&mut self, prepared: &Prepared) -> Result<Vec<Column>, Error> {
         let (statement, modes) = (&prepared.statement, self.variables.modes());
         match (&prepared.command, self.values(statement, Vec::new())?) {
             (Command::Sql | Command::Definition, values) => {
@@ -181,11 +205,23 @@ impl<'a> Executor<'a> {
                     .describe(&statement.text, modes, &values)
                     .await
             }
-            (Command::Constants(_) | Command::ShowVariables(..) | Command::ShowWarnings, _) => {
-                Ok(match self.run(statement, &prepared.command, Vec::new()).await? {
-                    Reply::Rows(rows) => rows.columns().0.to_vec(),
-                    Reply::Done(_) => Vec::new(),
-                })
+            (Command::Constants(_) | Command::ShowVariables(..) | Command::ShowWarnings, _) => Ok(match self
+                .run_plain(statement, &prepared.command, Vec::new())
+                .await?
+            {
+                Reply::Rows(rows) => rows.columns().0.to_vec(),
+                Reply::Done(_) => Vec::new(),
+            }),
+            (Command::Prepare(..) | Command::Execute(..) | Command::Deallocate(_), _) => {
+                Err(Error::unsupported("preparing this statement is not supported"))
+            }
+            (Command::SelectInto(..) | Command::Do(_), _) => Ok(Vec::new()),
+            (Command::AroundLock(_, query), _) => {
+                let query = Script::new(query.as_bytes()).take()?;
+                let values = self.values(&query, vec![Typed::of(Value::Integer(0))])?;
+                selected(&mut self.database)?
+                    .describe(&query.text, modes, &values)
+                    .await
             }
             _ if prepared.parameters > 0 => Err(Error::unsupported(
                 "a parameter in this statement is not supported",
@@ -195,6 +231,20 @@ impl<'a> Executor<'a> {
     }
 
     pub async fn run(
+        &mut self,
+        statement: &Statement,
+        command: &Command,
+        parameters: Vec<Typed>,
+    ) -> Result<Reply, Error> {
+        match command {
+            Command::Prepare(..) | Command::Execute(..) | Command::Deallocate(_) => {
+                Box::pin(self.run_named(command)).await
+            }
+            _ => self.run_plain(statement, command, parameters).await,
+        }
+    }
+
+    async fn run_plain(
         &mut self,
         statement: &Statement,
         command: &Command,
@@ -289,7 +339,18 @@ impl<'a> Executor<'a> {
 
     async fn control(&mut self, command: &Command, parameters: Vec<Typed>) -> Result<Reply, Error> {
         match command {
-            Command::Empty | Command::Sql | Command::Definition => {}
+            Command::Empty
+            | Command::Sql
+            | Command::Definition
+            | Command::Prepare(..)
+            | Command::Execute(..)
+            | Command::Deallocate(_) => {}
+            Command::SelectInto(query, names) => return self.select_into(query, names, parameters).await,
+            Command::AroundLock(call, query) => return self.around_lock(call, query, parameters).await,
+            Command::Do(query) => drop(
+                self.sql(&Script::new(query.as_bytes()).take()?, parameters)
+                    .await?,
+            ),
             Command::Constants(items) => {
                 let (mut columns, mut row) = (Vec::new(), Vec::new());
                 for (name, operand) in items {

@@ -67,6 +67,7 @@ impl Steps<'_> {
                 statement_time: now,
                 zone: "UTC".to_owned(),
                 database: self.database.to_owned(),
+                cascaded_tables: self.plan.cascaded_tables.clone(),
                 ..Context::default()
             };
             Value::Text(context.text())

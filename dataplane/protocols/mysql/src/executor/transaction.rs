@@ -12,13 +12,16 @@ use crate::rows::{Columns, Reply, Rows};
 use crate::variables::{Typed, size};
 use orion_api::Value;
 use orion_api::hrana::Statement;
-use orion_sql_compiler::mysql::DEFINITION;
+use orion_sql_compiler::mysql::{DEFINITION, TEMPORARY_DEFINITION};
 use orion_sql_compiler::{Counting, Effect, Invocation, Plan};
 use orion_sql_executor::{Error, Options, Savepoint, Translation, state};
 use std::sync::Arc;
+use std::time::Duration;
 
-/// SQLite heeds this only outside a transaction. It ends with the stream.
+/// SQLite heeds these only outside a transaction. The setting ends with the stream, so only a pinned stream
+/// needs the second.
 const IGNORE_REFERENCES: &str = "PRAGMA foreign_keys = OFF";
+const CHECK_REFERENCES: &str = "PRAGMA foreign_keys = ON";
 
 /// LIMIT: the savepoints of a transaction, and the name of each.
 const SAVEPOINTS_MAX: usize = 10_000;
@@ -38,6 +41,21 @@ pub(super) struct Transaction {
 impl Executor<'_> {
     pub(super) fn has_begun(&self) -> bool {
         self.transaction.as_ref().is_some_and(|it| it.sqlite.has_begun())
+    }
+
+    /// Whether the connection has temporary tables.
+    pub(super) fn is_pinned(&self) -> bool {
+        self.keep_alive_interval().is_some()
+    }
+
+    /// How often an idle connection must call [`Executor::keep_alive`], if at all.
+    pub fn keep_alive_interval(&self) -> Option<Duration> {
+        self.database.as_ref()?.stream.keep_alive_interval()
+    }
+
+    /// Keeps the temporary tables from expiring.
+    pub async fn keep_alive(&mut self) -> Result<(), Error> {
+        selected(&mut self.database)?.stream.keep_alive().await
     }
 
     pub(super) fn has_write_lock(&self) -> bool {
@@ -68,6 +86,7 @@ impl Executor<'_> {
             self.variables.modes().ignores_references,
             plan.effect == Effect::Writes,
         );
+        let had_begun = self.has_begun();
         let mut begin = match &mut self.transaction {
             None if plan.steps.len() > 1 && plan.effect > Effect::Reads => vec!["BEGIN IMMEDIATE".to_owned()],
             None if writes && ignores_references => return Ok(vec![IGNORE_REFERENCES.to_owned()]),
@@ -93,6 +112,9 @@ impl Executor<'_> {
         if plan.steps.len() > 1 && begin.is_empty() && !self.has_begun() {
             begin.push("BEGIN".to_owned());
         }
+        if self.is_pinned() && !had_begun && !ignores_references && (writes || !begin.is_empty()) {
+            begin.insert(0, CHECK_REFERENCES.to_owned());
+        }
         Ok(begin)
     }
 
@@ -116,7 +138,8 @@ impl Executor<'_> {
         let (mut begin, is_alone) = (self.begin(plan)?, self.transaction.is_none());
         let begins = !begin.is_empty();
         // An error must undo the earlier steps too.
-        let has_savepoint = plan.counting == Counting::Steps && self.has_begun();
+        let has_savepoint =
+            (plan.counting == Counting::Steps || plan.tag == TEMPORARY_DEFINITION) && self.has_begun();
         begin.extend(has_savepoint.then(|| "SAVEPOINT steps".to_owned()));
         let end = match has_savepoint {
             true => Some("RELEASE steps"),
@@ -124,6 +147,7 @@ impl Executor<'_> {
         };
         let options = Options {
             stays_open: self.has_begun(),
+            pins: plan.pins,
             may_commit: is_alone && plan.effect == Effect::Writes,
             timeout: self
                 .variables
@@ -150,7 +174,7 @@ impl Executor<'_> {
             Ok(done) => done,
             // SQLite's transaction has nothing yet, so the client's can go on without it.
             Err(error) if begins => {
-                Box::pin(stream.close()).await;
+                Box::pin(stream.roll_back()).await?;
                 self.transaction = before;
                 return Err(error);
             }
@@ -166,6 +190,14 @@ impl Executor<'_> {
             }
             Err(error) => return Err(error),
         };
+        // The last temporary table is gone, unless a rollback to a savepoint can bring it back.
+        if stream.is_pinned() && !plan.pins && plan.defines {
+            match &self.transaction {
+                None => Box::pin(stream.close()).await,
+                Some(transaction) if transaction.savepoints.is_empty() => stream.unpin(),
+                Some(_) => {}
+            }
+        }
         if is_alone {
             self.variables.end_transaction();
         }
@@ -307,7 +339,9 @@ impl Executor<'_> {
     pub async fn roll_back(&mut self) {
         self.transaction = None;
         self.variables.end_transaction();
-        if let Some(database) = &mut self.database {
+        if let Some(database) = &mut self.database
+            && database.stream.roll_back().await.is_err()
+        {
             database.stream.close().await;
         }
     }

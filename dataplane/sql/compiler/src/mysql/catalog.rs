@@ -1,6 +1,7 @@
 //! MySQL's `information_schema`. It describes only the connection's database, and has no statistics.
 
-use super::definitions::{self, BINARY, CASELESS, key_name};
+use super::collations::{self, CASELESS, COLLATIONS, SETS};
+use super::definitions::{self, key_name};
 use crate::analyze::table_columns;
 use crate::postgres::catalog::{Content, Entry};
 use crate::schema::definitions::Action;
@@ -11,7 +12,7 @@ use std::sync::Arc;
 
 /// A column without a type is a text.
 #[rustfmt::skip]
-const RELATIONS: [(&str, &str); 21] = [
+const RELATIONS: [(&str, &str); 22] = [
     ("SCHEMATA", "CATALOG_NAME, SCHEMA_NAME, DEFAULT_CHARACTER_SET_NAME, DEFAULT_COLLATION_NAME, SQL_PATH, DEFAULT_ENCRYPTION"),
     ("TABLES", "TABLE_CATALOG, TABLE_SCHEMA, TABLE_NAME, TABLE_TYPE, ENGINE, VERSION int8, ROW_FORMAT, TABLE_ROWS int8, \
         AVG_ROW_LENGTH int8, DATA_LENGTH int8, MAX_DATA_LENGTH int8, INDEX_LENGTH int8, DATA_FREE int8, \
@@ -37,6 +38,7 @@ const RELATIONS: [(&str, &str); 21] = [
         SECURITY_TYPE, CHARACTER_SET_CLIENT, COLLATION_CONNECTION"),
     ("COLLATIONS", "COLLATION_NAME, CHARACTER_SET_NAME, ID int8, IS_DEFAULT, IS_COMPILED, SORTLEN int8, PAD_ATTRIBUTE"),
     ("CHARACTER_SETS", "CHARACTER_SET_NAME, DEFAULT_COLLATE_NAME, DESCRIPTION, MAXLEN int8"),
+    ("COLLATION_CHARACTER_SET_APPLICABILITY", "COLLATION_NAME, CHARACTER_SET_NAME"),
     ("ENGINES", "ENGINE, SUPPORT, COMMENT, TRANSACTIONS, XA, SAVEPOINTS"),
     ("_DEFINITIONS", "TABLE_NAME, DEFINITION, CHARACTER_SET_CLIENT, COLLATION_CONNECTION"),
     ("TRIGGERS", "TRIGGER_CATALOG, TRIGGER_SCHEMA, TRIGGER_NAME, EVENT_MANIPULATION, EVENT_OBJECT_CATALOG, \
@@ -75,15 +77,18 @@ pub(crate) fn rows(schema: &Schema) -> Vec<Arc<str>> {
     for name in ["information_schema", schema.database()] {
         all.add("SCHEMATA", json!(["def", name, "utf8mb4", CASELESS, null, "NO"]));
     }
-    all.add(
-        "COLLATIONS",
-        json!([CASELESS, "utf8mb4", 255, "Yes", "Yes", 0, "NO PAD"]),
-    );
-    all.add(
-        "COLLATIONS",
-        json!([BINARY, "utf8mb4", 309, "", "Yes", 1, "NO PAD"]),
-    );
-    all.add("CHARACTER_SETS", json!(["utf8mb4", CASELESS, "UTF-8 Unicode", 4]));
+    for (name, number) in COLLATIONS {
+        let (set, default) = (
+            collations::set_of(name),
+            if collations::is_default(name) { "Yes" } else { "" },
+        );
+        all.add(
+            "COLLATIONS",
+            json!([name, set, number, default, "Yes", 0, "NO PAD"]),
+        );
+        all.add("COLLATION_CHARACTER_SET_APPLICABILITY", json!([name, set]));
+    }
+    SETS.iter().for_each(|set| all.add("CHARACTER_SETS", json!(set)));
     all.add(
         "ENGINES",
         json!(["InnoDB", "DEFAULT", "Orion", "YES", "NO", "YES"]),
@@ -111,10 +116,12 @@ impl Rows<'_> {
 
     fn table(&mut self, table: &Table) {
         let (db, name, is_table) = (self.schema.database(), &table.name, table.view.is_none());
-        self.add("TABLES", json!([
+        let options = table.extras.table_options.iter().map(|(name, value)| format!("{}={value}", name.to_lowercase()));
+        // MySQL does not list a temporary table, but describes it.
+        self.add(if table.is_temporary { "" } else { "TABLES" }, json!([
             "def", db, name, if is_table { "BASE TABLE" } else { "VIEW" }, is_table.then_some("InnoDB"),
             is_table.then_some(10), is_table.then_some("Dynamic"), null, null, null, null, null, null, null, null, null, null,
-            is_table.then(|| definitions::table_collation(table)), null, is_table.then_some(""),
+            is_table.then(|| definitions::table_collation(table)), null, is_table.then(|| Vec::from_iter(options).join(" ")),
             if is_table { &table.extras.comment } else { "VIEW" },
         ]));
         self.add("_DEFINITIONS", json!([name, definitions::create(self.schema, table), "utf8mb4", CASELESS]));
@@ -146,10 +153,12 @@ impl Rows<'_> {
         let (collation, default) = (definitions::declared(column), definitions::default(column));
         let length = match name {
             Name::Enum => column.extras.members.iter().map(|it| it.chars().count() as u64).max(),
+            Name::Set => Some(column.extras.members.join(",").chars().count() as u64),
             _ if name.is_long() => Some((1 << name.bits()) - 1),
             _ => (name > Name::Enum).then_some(ty.traits.width.into()),
         };
-        let octets = length.map(|it| if collation.is_some() && !name.is_long() { it * 4 } else { it });
+        let width = collation.filter(|_| !name.is_long()).map_or(1, |(set, _)| collations::character_bytes(set));
+        let octets = length.map(|length| length * width);
         let (digits, scale) = match name {
             Name::Decimal => ty.precision().unzip(),
             Name::Float => (Some(12), None),
@@ -158,7 +167,10 @@ impl Rows<'_> {
             _ if name > Name::BigInt => (None, None),
             _ => (Some((name.bits() - u32::from(!ty.traits.is_unsigned)) * 301 / 1000 + 1), Some(0)),
         };
-        let has = |key: &Index, count: usize| key.parts.iter().take(count).any(|it| it.column().is_some_and(|it| column.is_named(&it)));
+        let has = |key: &Index, count: usize| {
+            let names = (0..key.parts.len().min(count)).map(|position| definitions::column_of(key, position));
+            names.flatten().any(|name| column.is_named(&name))
+        };
         let role = keys.iter().find_map(|key| match key.role {
             Role::Primary => has(key, usize::MAX).then_some("PRI"),
             _ => has(key, 1).then_some(if key.is_unique && key.parts.len() == 1 { "UNI" } else { "MUL" }),
@@ -168,7 +180,7 @@ impl Rows<'_> {
             column.numbering.map(|_| "auto_increment".to_owned()),
             default.as_ref().filter(|it| it.1).map(|_| "DEFAULT_GENERATED".to_owned()),
             column.extras.updates_time.then(|| format!("on update {}", definitions::clock(ty))),
-            generated.map(|_| "STORED GENERATED".to_owned()),
+            generated.map(|_| format!("{} GENERATED", definitions::storage(column))),
         ];
         self.add("COLUMNS", json!([
             "def", self.schema.database(), table.name, column.name, number, default.map(|it| it.0),

@@ -8,8 +8,8 @@ use orion_sql_types::{Error, Result, Value, state};
 use sqlparser::ast::{self, Expr};
 use sqlparser::tokenizer::Token;
 
-const FIRST_WORDS: &str =
-    "BEGIN START COMMIT ROLLBACK SAVEPOINT RELEASE SET USE KILL LOCK UNLOCK SHOW CREATE";
+const FIRST_WORDS: &str = "BEGIN START COMMIT ROLLBACK SAVEPOINT RELEASE SET USE KILL LOCK UNLOCK SHOW CREATE \
+PREPARE EXECUTE DEALLOCATE DO";
 
 const LEVELS: [&str; 4] = [
     "READ UNCOMMITTED",
@@ -43,6 +43,19 @@ pub enum Command {
     RollbackTo(String),
     /// SET. A variable for only the next transaction is named as `@@next.transaction_isolation`.
     Set(Vec<(String, Operand)>),
+    /// SELECT … INTO: the query without that clause, and the variables.
+    SelectInto(String, Vec<String>),
+    /// A SELECT of an expression that starts with a function for named locks: a query of that call, and one that
+    /// has a parameter in its place.
+    AroundLock(String, String),
+    /// DO, as a query whose result is dropped.
+    Do(String),
+    /// PREPARE, with the name and the text of the statement.
+    Prepare(String, Operand),
+    /// EXECUTE, with the variables after USING.
+    Execute(String, Vec<String>),
+    /// DEALLOCATE PREPARE.
+    Deallocate(String),
     /// USE.
     Use(String),
     /// CREATE DATABASE, and whether it has IF NOT EXISTS.
@@ -83,6 +96,20 @@ impl Command {
         let (Some(first), second) = (words.next(), words.clone().next().unwrap_or_default()) else {
             return Ok(Command::Empty);
         };
+        if text.contains('@')
+            && is_among(first, "SELECT WITH (")
+            && let Some(command) = select_into(text)
+        {
+            return Ok(command);
+        }
+        if is_among(first, "DROP") && is_among(second, "PREPARE") {
+            return reader::read_in(&crate::Mysql, text, command);
+        }
+        if is_among(first, "SELECT")
+            && let Some(command) = around_lock(text)
+        {
+            return Ok(command);
+        }
         if is_among(first, "SELECT") && !words.any(|word| is_among(word, "FROM (")) {
             return Ok(reader::read_in(&crate::Mysql, text, constants).unwrap_or(Command::Sql));
         }
@@ -94,7 +121,7 @@ impl Command {
         if !is_among(first, FIRST_WORDS) || is_among(second, "TEMPORARY") {
             return Ok(Command::Sql);
         }
-        reader::read_in(&crate::Mysql, text, command)
+        reader::read_in(&crate::Mysql, text, command).map_err(|error| super::rewrite::explained(error, text))
     }
 }
 
@@ -105,6 +132,7 @@ fn command(reader: &mut Reader) -> Result<Command> {
         "ROLLBACK WORK", "ROLLBACK", "SAVEPOINT", "RELEASE SAVEPOINT", "SET", "USE", "KILL QUERY", "LOCK TABLES",
         "LOCK TABLE", "UNLOCK TABLES", "UNLOCK TABLE", "SHOW WARNINGS", "SHOW GLOBAL VARIABLES",
         "SHOW SESSION VARIABLES", "SHOW VARIABLES", "SHOW", "CREATE DATABASE", "CREATE SCHEMA",
+        "PREPARE", "EXECUTE", "DEALLOCATE PREPARE", "DROP PREPARE", "DO",
     ];
     let phrase = reader.take_any(&phrases).unwrap_or_default();
     Ok(match phrase.split_once(' ').unwrap_or((phrase, "")) {
@@ -119,6 +147,22 @@ fn command(reader: &mut Reader) -> Result<Command> {
         ("SAVEPOINT", _) => Command::Savepoint(reader.name()?),
         ("RELEASE", _) => Command::Release(reader.name()?),
         ("SET", _) => Command::Set(set(reader)?),
+        ("DO", _) => Command::Do(format!("SELECT {}", reader.remainder())),
+        ("PREPARE", _) => {
+            let name = reader.name()?.to_lowercase();
+            reader.expect("FROM")?;
+            let (expr, text) = reader.spelled(Reader::expr)?;
+            Command::Prepare(name, operand(&expr, &text))
+        }
+        ("EXECUTE", _) => {
+            let name = reader.name()?.to_lowercase();
+            let using = reader
+                .take("USING")
+                .then(|| reader.list(&mut user_variable))
+                .transpose()?;
+            Command::Execute(name, using.unwrap_or_default())
+        }
+        ("DEALLOCATE" | "DROP", _) => Command::Deallocate(reader.name()?.to_lowercase()),
         ("USE", _) => Command::Use(reader.name()?),
         ("KILL", _) => Command::Cancel(reader.constant()?.parse().map_err(|_| reader.unexpected())?),
         ("LOCK", _) => {
@@ -150,6 +194,68 @@ fn command(reader: &mut Reader) -> Result<Command> {
         }
         _ => return Err(reader.unexpected()),
     })
+}
+
+fn user_variable(reader: &mut Reader) -> Result<String> {
+    let unexpected = reader.unexpected();
+    let (_, text) = reader.spelled(Reader::skip)?;
+    text.starts_with('@')
+        .then(|| variable(text.as_bytes()))
+        .ok_or(unexpected)
+}
+
+/// Only the operand that MySQL computes first can be computed before the rest.
+fn around_lock(text: &str) -> Option<Command> {
+    let mut lexemes = Lexer::new(text.as_bytes()).skip(1).map(|(_, at)| at);
+    let mut call = lexemes.find(|at| {
+        !is_among(
+            &text[at.clone()],
+            "IF IFNULL COALESCE NULLIF CAST CASE WHEN NOT (",
+        )
+    })?;
+    is_among(
+        &text[call.clone()],
+        "GET_LOCK RELEASE_LOCK IS_FREE_LOCK IS_USED_LOCK",
+    )
+    .then_some(())?;
+    let mut depth = 0;
+    let is_end = |at: &std::ops::Range<usize>| {
+        depth += i32::from(text[at.clone()] == *"(") - i32::from(text[at.clone()] == *")");
+        depth == 0
+    };
+    call.end = lexemes.find(is_end)?.end;
+    let item = reader::read_in(&crate::Mysql, text, |reader| {
+        reader.expect("SELECT")?;
+        let (_, item) = reader.spelled(Reader::expr)?;
+        reader.take("AS");
+        let alias = (!reader.is_at_end()).then(|| reader.constant()).transpose()?;
+        Ok((item, alias))
+    });
+    let (item, alias) = item.ok().filter(|(item, _)| item.len() > call.len())?;
+    let label = if alias.is_some() {
+        String::new()
+    } else {
+        format!("\nAS {}", super::lexer::quoted(&item))
+    };
+    let query = format!("{} ? {}{label}", &text[..call.start], &text[call.end..]);
+    Some(Command::AroundLock(format!("SELECT {}", &text[call]), query))
+}
+
+fn select_into(text: &str) -> Option<Command> {
+    let mut lexemes = Lexer::new(text.as_bytes()).map(|(_, at)| at);
+    let mut clause = lexemes.find(|at| is_among(&text[at.clone()], "INTO"))?;
+    let mut names = Vec::new();
+    while names.is_empty() || lexemes.next().is_some_and(|at| text[at] == *",") {
+        let at = lexemes
+            .next()
+            .filter(|at| text[at.clone()].starts_with('@') && !text[at.clone()].starts_with("@@"))?;
+        clause.end = at.end;
+        names.push(variable(text[at].as_bytes()));
+    }
+    Some(Command::SelectInto(
+        [&text[..clause.start], &text[clause.end..]].join(" "),
+        names,
+    ))
 }
 
 fn characteristic(reader: &mut Reader, prefix: &str) -> Result<(String, Operand)> {

@@ -1,15 +1,16 @@
 //! A table's definition in MySQL's terms, as SHOW CREATE TABLE and `information_schema` show it.
 
+use super::collations::{BINARY, BYTES, CASELESS, is_default, set_of};
 use super::lexer::{quoted, string, unquoted};
 use crate::schema::{Clause, Column, Index, Role, Rule, Schema, Table};
 use orion_sql_types::Type;
 use orion_sql_types::mysql::{Class, Name};
 
-pub(crate) const CASELESS: &str = "utf8mb4_0900_ai_ci";
-pub(crate) const BINARY: &str = "utf8mb4_0900_bin";
-
 /// The method of a FULLTEXT index.
 pub(crate) const FULLTEXT: &str = "FULLTEXT";
+
+/// The parser of a FULLTEXT index that splits text into pairs of letters.
+pub(crate) const NGRAM: &str = "ngram";
 
 /// SQLite's indexes share one namespace, so an index is stored as `table/name`.
 pub(crate) fn key_name(key: &Index) -> &str {
@@ -73,7 +74,7 @@ pub(crate) fn declared(column: &Column) -> Option<(&str, &str)> {
 }
 
 fn with_set(collation: &str) -> (&str, &str) {
-    (collation.split('_').next().unwrap_or_default(), collation)
+    (set_of(collation), collation)
 }
 
 /// The column of a part of a key, also if only its prefix counts.
@@ -92,8 +93,9 @@ pub(crate) fn column_of(key: &Index, position: usize) -> Option<String> {
 
 pub(crate) fn column_type(column: &Column) -> String {
     match column.ty.traits.name {
-        Some(Name::Enum) => format!(
-            "enum({})",
+        Some(name) if name.has_members() => format!(
+            "{}({})",
+            name.word(),
             Vec::from_iter(column.extras.members.iter().map(|it| string(it))).join(",")
         ),
         _ => column.ty.mysql_definition(),
@@ -118,6 +120,15 @@ pub(crate) fn default(column: &Column) -> Option<(String, bool)> {
     })
 }
 
+/// How a generated column was declared.
+pub(crate) fn storage(column: &Column) -> &'static str {
+    if column.extras.is_virtual {
+        "VIRTUAL"
+    } else {
+        "STORED"
+    }
+}
+
 /// CURRENT_TIMESTAMP with the places of a type.
 pub(crate) fn clock(ty: Type) -> String {
     match ty.places() {
@@ -128,7 +139,10 @@ pub(crate) fn clock(ty: Type) -> String {
 
 fn column(table: &Table, column: &Column) -> String {
     let (name, generated) = (column.ty.mysql_name(), column.clause(&Rule::Generated));
-    let own = declared(column).filter(|(_, own)| *own != table_collation(table));
+    let own = declared(column).and_then(|(set, collation)| match collation == table_collation(table) {
+        true => (!is_default(collation)).then(|| format!("COLLATE {collation}")),
+        false => Some(format!("CHARACTER SET {set} COLLATE {collation}")),
+    });
     let shows_null = !column.is_required() && !name.is_long() && generated.is_none();
     let default = column
         .clause(&Rule::Default)
@@ -136,8 +150,8 @@ fn column(table: &Table, column: &Column) -> String {
         .or(shows_null.then_some("NULL"));
     let parts = [
         Some(format!("  {} {}", quoted(&column.name), column_type(column))),
-        own.map(|(set, collation)| format!("CHARACTER SET {set} COLLATE {collation}")),
-        generated.map(|it| format!("GENERATED ALWAYS AS ({}) STORED", source(it))),
+        own,
+        generated.map(|it| format!("GENERATED ALWAYS AS ({}) {}", source(it), storage(column))),
         match column.is_required() {
             true => Some("NOT NULL".to_owned()),
             false => (name == Name::Timestamp).then(|| "NULL".to_owned()),
@@ -181,8 +195,13 @@ fn key(key: &Index) -> String {
         .filter(|text| !text.is_empty())
         .map(|text| format!(" COMMENT {}", string(text)));
     format!(
-        "  {head} ({}){}",
+        "  {head} ({}){}{}",
         Vec::from_iter(parts).join(","),
+        if key.options.parser == NGRAM {
+            " /*!50100 WITH PARSER `ngram` */ "
+        } else {
+            ""
+        },
         comment.unwrap_or_default()
     )
 }
@@ -222,13 +241,24 @@ pub(crate) fn create(schema: &Schema, table: &Table) -> String {
             _ => {}
         }
     }
+    let collation = table_collation(table);
+    let named = (collation == CASELESS || !(is_default(collation) || collation == BYTES))
+        .then(|| format!(" COLLATE={collation}"));
+    let options = named.into_iter().chain(
+        table
+            .extras
+            .table_options
+            .iter()
+            .map(|(name, value)| format!(" {name}={value}")),
+    );
     let comment = Some(&table.extras.comment).filter(|it| !it.is_empty());
     format!(
-        "CREATE TABLE {} (\n{}\n) ENGINE=InnoDB DEFAULT CHARSET={} COLLATE={}{}",
+        "CREATE {}TABLE {} (\n{}\n) ENGINE=InnoDB DEFAULT CHARSET={}{}{}",
+        if table.is_temporary { "TEMPORARY " } else { "" },
         quoted(&table.name),
         lines.join(",\n"),
-        with_set(table_collation(table)).0,
-        table_collation(table),
+        set_of(collation),
+        String::from_iter(options),
         comment
             .map(|it| format!(" COMMENT={}", string(it)))
             .unwrap_or_default()

@@ -86,6 +86,16 @@ impl Dialect for Mysql {
         analyzer.mysql_json_test(operator, left, right)
     }
 
+    fn listed_comparison(
+        &self,
+        analyzer: &mut Analyzer<'_>,
+        operator: &str,
+        left: Typed,
+        right: Typed,
+    ) -> Result<Typed> {
+        analyzer.mysql_listed(operator, left, right)
+    }
+
     fn align(&self, value: &mut Typed, others: &mut [Typed]) {
         analyze::share_collation(value, others);
     }
@@ -103,7 +113,7 @@ impl Dialect for Mysql {
     fn item(&self, analyzer: &mut Analyzer<'_>, item: Item<'_>, items: &mut Vec<Field>) -> Result<Field> {
         let call = analyzer.session_call(&item, items, analyze::lock_signature)?;
         let value = call.map_or_else(|| analyzer.expr(item.expr), Ok)?;
-        Ok(analyzer.mysql_item(item.index, item.expr, item.alias, value))
+        analyzer.mysql_item(item, value)
     }
 
     fn begin_select(&self, analyzer: &mut Analyzer<'_>, select: &Select) {

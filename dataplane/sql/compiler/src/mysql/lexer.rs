@@ -192,6 +192,7 @@ impl<'a> Lexer<'a> {
                 };
                 match call.and_then(|it| it.trim_ascii_start().strip_prefix(b")")) {
                     Some(after) if is_variable() => (Kind::Variable, rest.len() - after.len()),
+                    None if rest[..word].eq_ignore_ascii_case(b"current_user") => (Kind::Variable, word),
                     _ => (Kind::Word, word),
                 }
             }
@@ -217,4 +218,9 @@ impl Iterator for Lexer<'_> {
         self.previous = (kind, &rest[..length]);
         Some((kind, self.at - length..self.at))
     }
+}
+
+/// The lexemes of a text, without its spaces and comments.
+pub fn lexemes(text: &[u8]) -> impl Iterator<Item = &[u8]> {
+    Lexer::new(text).map(|(_, at)| &text[at])
 }

@@ -1,23 +1,27 @@
 //! MySQL's dialect, as MySQL 8 and 9 speak it in their default SQL mode.
 //!
-//! `lexer` and `syntax` read the text, and `script` splits it into statements. `command` recognizes those
+//! `lexer`, `rewrite`, `syntax` and `calls` read the text, and
+//! `script` splits it into statements. `command` recognizes those
 //! that concern only the connection. All others are [translated](translate) by the same analyzer as
 //! PostgreSQL's, with the rules in `analyze` and `define`. `show` turns SHOW into a query of
 //! `catalog`.
 
 pub(crate) mod analyze;
+mod calls;
 pub(crate) mod catalog;
+mod collations;
 mod command;
 pub(crate) mod define;
 pub(crate) mod definitions;
 pub(crate) mod dialect;
 pub(crate) mod lexer;
+mod rewrite;
 mod script;
 mod show;
 pub(crate) mod syntax;
 
 pub use command::{Command, Operand};
-pub use lexer::string;
+pub use lexer::{lexemes, string};
 pub use script::{Script, Slot, Statement};
 
 use crate::analyze::{Analyzer, Destination};
@@ -27,9 +31,13 @@ use crate::reader::{self, Reader};
 use crate::routine::Environment;
 use crate::{Plan, Schema, statement};
 use orion_sql_types::{Error, Result, Type, Zone, state};
+use sqlparser::ast::{self, Select, SetExpr};
 
 /// The tag of a change of the schema, before which MySQL commits the open transaction.
 pub const DEFINITION: &str = "DEFINE";
+
+/// The tag of CREATE and DROP TEMPORARY TABLE, which do not commit.
+pub const TEMPORARY_DEFINITION: &str = "DEFINE TEMPORARY";
 
 /// The first words of MySQL's other statements.
 const COMMANDS: &str = "ALTER ANALYZE BINLOG CACHE CALL CHANGE CHECK CHECKSUM CREATE DEALLOCATE DO DROP EXECUTE FLUSH GET GRANT \
@@ -46,6 +54,8 @@ pub struct Modes {
     pub takes_zero_dates: bool,
     /// `sql_mode` lacks `ONLY_FULL_GROUP_BY`.
     pub allows_ungrouped: bool,
+    /// `collation_connection` is binary, so the case of a literal counts.
+    pub heeds_case: bool,
     /// `foreign_key_checks` is off.
     pub ignores_references: bool,
     /// `sql_mode` has `NO_AUTO_VALUE_ON_ZERO`.
@@ -56,6 +66,9 @@ pub struct Modes {
     pub concat_bytes: Option<u32>,
     /// `sql_select_limit`.
     pub select_limit: Option<u64>,
+    /// An INSERT ignores its values for generated columns, which the dumps of MariaDB have.
+    #[serde(skip)]
+    pub ignores_generated: bool,
 }
 
 impl Modes {
@@ -79,7 +92,7 @@ impl Modes {
 /// Translates one [`Statement`] for a schema that is [for MySQL](Schema::for_mysql). `slots` has the type of
 /// the value in each of its slots.
 pub fn translate(text: &str, schema: &Schema, modes: Modes, slots: &[Option<Type>]) -> Result<Plan> {
-    translate_in(text, schema, modes, slots, None)
+    translate_in(text, schema, modes, slots, None).map_err(|error| rewrite::explained(error, text))
 }
 
 pub(crate) fn translate_in(
@@ -140,17 +153,16 @@ fn steps(
 }
 
 fn rows(reader: &mut Reader, analyzer: &mut Analyzer<'_>) -> Result<Vec<String>> {
-    use sqlparser::ast::{SetExpr, Statement};
     match &reader.parser.parse_statement().map_err(reader::syntax)? {
-        Statement::Query(query) if let SetExpr::Update(write) | SetExpr::Delete(write) = &*query.body => {
+        ast::Statement::Query(query)
+            if let SetExpr::Update(write) | SetExpr::Delete(write) = &*query.body =>
+        {
             analyzer.mysql_write(write, query.with.as_ref())
         }
-        Statement::Query(query) => {
+        ast::Statement::Query(query) => {
             analyzer.plan.tag = "SELECT";
             let mut rows = analyzer.query(query)?;
-            analyzer.plan.counts_found = query
-                .body
-                .as_select()
+            analyzer.plan.counts_found = first_select(&query.body)
                 .and_then(|select| select.select_modifiers.as_ref())
                 .is_some_and(|modifiers| modifiers.sql_calc_found_rows);
             let count = analyzer.plan.counts_found.then(|| {
@@ -169,5 +181,15 @@ fn rows(reader: &mut Reader, analyzer: &mut Analyzer<'_>) -> Result<Vec<String>>
             Ok(count.into_iter().chain([analyzer.result(rows)?]).collect())
         }
         write => analyzer.mysql_write(write, None),
+    }
+}
+
+fn first_select(mut body: &SetExpr) -> Option<&Select> {
+    loop {
+        body = match body {
+            SetExpr::SetOperation { left, .. } => left,
+            SetExpr::Query(inner) => &inner.body,
+            other => return other.as_select(),
+        };
     }
 }

@@ -41,6 +41,7 @@ pub(crate) fn variable(lexeme: &[u8]) -> String {
     let name = String::from_utf8_lossy(&name).to_lowercase();
     match name.strip_prefix("@@session.").or(name.strip_prefix("@@local.")) {
         Some(rest) => format!("@@{rest}"),
+        None if name == "current_user" => name + "()",
         None => name,
     }
 }
@@ -120,6 +121,7 @@ impl<'a> Script<'a> {
             check_hints(&bytes[std::mem::replace(&mut blank_start, at.end)..at.start])?;
             orion_heap::checkpoint(16);
             let lexeme = &bytes[at.clone()];
+            let previous = blocks.previous;
             match kind {
                 _ if blocks.follow(lexeme) => {
                     (end, self.0) = (at.start, &bytes[at.end..]);
@@ -128,8 +130,13 @@ impl<'a> Script<'a> {
                 Kind::Mark => slots.push(Slot::Parameter),
                 Kind::Variable => slots.push(Slot::Variable(variable(lexeme))),
                 Kind::Text if std::str::from_utf8(lexeme).is_err() => {
+                    let introducer = if previous.starts_with(b"_") {
+                        ""
+                    } else {
+                        " _binary"
+                    };
                     text.extend(&bytes[std::mem::replace(&mut copied, at.end)..at.start]);
-                    text.extend(format!(" x'{}'", text::hex(&unquoted(lexeme))).bytes());
+                    text.extend(format!("{introducer} x'{}'", text::hex(&unquoted(lexeme))).bytes());
                 }
                 _ => {}
             }

@@ -5,6 +5,7 @@
 //! precedences.
 
 use super::lexer::{Kind, Lexer, unquoted};
+use super::rewrite::Tokens;
 use crate::grammar::{STEPS, as_in};
 use orion_sql_types::{Error, Result, state, text};
 use sqlparser::ast::{BinaryOperator, CastKind, DataType, Expr, UnaryOperator};
@@ -15,6 +16,9 @@ use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan};
 
 /// The precedence of a prefix operator, which is above that of every infix one but `->`.
 const PREFIX: u8 = 60;
+
+/// The precedence of IN and LIKE.
+pub(super) const COMPARISON: u8 = 20;
 
 /// LIMIT: the parser copies the left operand of each DIV and MOD.
 const DIVISIONS_MAX: usize = 1000;
@@ -29,15 +33,9 @@ const SYMBOLS: [(&str, Token); 27] = [
     ("->", Token::Arrow), ("->>", Token::LongArrow),
 ];
 
-/// Words that the parser lacks, and what it gets in their place.
-const REWRITES: [(&str, &str); 6] = [
-    ("LOCK IN SHARE MODE", "FOR SHARE"),
-    ("FROM DUAL", ""),
-    ("SELECT DISTINCTROW", "SELECT DISTINCT"),
-    ("AS CHAR CHARACTER SET utf8mb4", "AS CHAR"),
-    ("AS CHAR CHARACTER SET utf8", "AS CHAR"),
-    ("AS CHAR CHARSET utf8mb4", "AS CHAR"),
-];
+/// The reserved words that may follow a table or an item of a result list. Any other word there is an alias.
+const NO_ALIASES: &str = "FROM WHERE GROUP HAVING WINDOW ORDER LIMIT UNION EXCEPT INTERSECT FOR LOCK INTO ON USING JOIN INNER \
+CROSS LEFT RIGHT NATURAL OUTER STRAIGHT_JOIN USE IGNORE FORCE SET PARTITION WITH SELECT VALUES LATERAL AND OR NOT NULL";
 
 /// The words that may come before the result list of a SELECT, and those that end it.
 const MODIFIERS: &str = "ALL DISTINCT DISTINCTROW HIGH_PRIORITY STRAIGHT_JOIN SQL_SMALL_RESULT SQL_BIG_RESULT \
@@ -45,8 +43,9 @@ const MODIFIERS: &str = "ALL DISTINCT DISTINCTROW HIGH_PRIORITY STRAIGHT_JOIN SQ
 const CLAUSES: &str =
     "FROM WHERE GROUP HAVING WINDOW ORDER LIMIT UNION EXCEPT INTERSECT FOR LOCK INTO ON ) ;";
 
-/// The words before a string that name its character set. A statement is always in UTF-8.
-const INTRODUCERS: &str = "N _utf8 _utf8mb3 _utf8mb4 _binary";
+/// The words before a string that name its character set.
+const INTRODUCERS: &str = "N _utf8 _utf8mb3 _utf8mb4 _binary _latin1 _ascii _latin2 _latin5 _latin7 _cp1250 _cp1251 _cp850 _cp866 \
+_cp932 _koi8r _koi8u _ucs2 _utf16 _utf16le _utf32 _big5 _gbk _gb2312 _gb18030 _sjis _ujis _euckr _greek _hebrew _tis620";
 
 pub(crate) fn is_among(word: &str, words: &str) -> bool {
     words.split(' ').any(|it| it.eq_ignore_ascii_case(word))
@@ -55,7 +54,7 @@ pub(crate) fn is_among(word: &str, words: &str) -> bool {
 /// The tokens of a statement. The column of a token's span is its offset, and the slots are `$1`, `$2` and so
 /// on.
 pub(crate) fn tokens(source: &str, count_max: usize) -> Result<Vec<TokenWithSpan>> {
-    let (mut tokens, mut slots, mut divisions) = (Vec::<TokenWithSpan>::new(), 0, 0);
+    let (mut tokens, mut slots, mut divisions) = (Tokens::default(), 0, 0);
     for (kind, at) in Lexer::new(source.as_bytes()).take(count_max + 1) {
         orion_heap::checkpoint(STEPS);
         let lexeme = &source[at.clone()];
@@ -64,7 +63,7 @@ pub(crate) fn tokens(source: &str, count_max: usize) -> Result<Vec<TokenWithSpan
             let message = format_args!("syntax error near '{}'", &near[..near.floor_char_boundary(80)]);
             Error::new(state::SYNTAX_ERROR, message)
         };
-        let previous = tokens.last().map(|it| &it.token);
+        let previous = tokens.all.last().map(|it| &it.token);
         let introducer = match previous {
             Some(Token::Word(word))
                 if matches!(kind, Kind::Text | Kind::Hex) && word.quote_style.is_none() =>
@@ -84,18 +83,16 @@ pub(crate) fn tokens(source: &str, count_max: usize) -> Result<Vec<TokenWithSpan
             Kind::Quoted => {
                 Token::make_word(&String::from_utf8_lossy(&unquoted(lexeme.as_bytes())), Some('`'))
             }
-            Kind::Text => match String::from_utf8(unquoted(lexeme.as_bytes())).map_err(|_| invalid())? {
-                text if text.contains('\0') || introducer.as_deref() == Some("_binary") => {
-                    Token::HexStringLiteral(text::hex(text.as_bytes()))
+            Kind::Text => string(unquoted(lexeme.as_bytes()), introducer.as_deref())?,
+            Kind::Hex
+                if lexeme.starts_with('0')
+                    || (digits().len() % 2 == 0 && digits().bytes().all(|it| it.is_ascii_hexdigit())) =>
+            {
+                let digits = "0".repeat(digits().len() % 2) + digits();
+                match &introducer {
+                    None => Token::HexStringLiteral(digits),
+                    Some(set) => string(text::unhex(&digits).ok_or_else(invalid)?, Some(set))?,
                 }
-                text => Token::SingleQuotedString(text),
-            },
-            Kind::Hex if introducer.as_ref().is_some_and(|it| it != "_binary") => return Err(invalid()),
-            Kind::Hex if lexeme.starts_with('0') => {
-                Token::HexStringLiteral("0".repeat(lexeme.len() % 2) + digits())
-            }
-            Kind::Hex if digits().len() % 2 == 0 && digits().bytes().all(|it| it.is_ascii_hexdigit()) => {
-                Token::HexStringLiteral(digits().to_owned())
             }
             Kind::Bits => Token::SingleQuotedByteStringLiteral(digits().to_owned()),
             Kind::Number => Token::Number(lexeme.to_owned(), false),
@@ -118,39 +115,41 @@ pub(crate) fn tokens(source: &str, count_max: usize) -> Result<Vec<TokenWithSpan
             },
             Kind::Hex | Kind::Unclosed => return Err(invalid()),
         };
-        let introducer = tokens.pop_if(|_| introducer.is_some());
+        let introducer = tokens.all.pop_if(|_| introducer.is_some());
         let start = introducer.map_or(Location::new(1, at.start as u64), |it| it.span.start);
         tokens.push(TokenWithSpan::new(
             token,
             Span::new(start, Location::new(1, at.end as u64)),
         ));
         if kind == Kind::Word {
-            rewrite(&mut tokens, lexeme);
             divisions += usize::from(is_among(lexeme, "DIV MOD"));
         }
         if divisions > DIVISIONS_MAX {
             return Err(crate::reader::too_complex("has too many DIV and MOD operators"));
         }
     }
-    Ok(tokens)
+    Ok(tokens.all)
 }
 
-fn rewrite(tokens: &mut Vec<TokenWithSpan>, last: &str) {
-    let ends_with_it = |words: &str| {
-        words
-            .rsplit(' ')
-            .next()
-            .is_some_and(|it| it.eq_ignore_ascii_case(last))
-    };
-    for (words, replacement) in REWRITES.iter().filter(|it| ends_with_it(it.0)) {
-        let start = tokens.len().saturating_sub(words.split(' ').count());
-        let found = Vec::from_iter(tokens[start..].iter().map(|it| it.token.to_string()));
-        if found.join(" ").eq_ignore_ascii_case(words) {
-            let span = tokens[start].span;
-            let token = |word| TokenWithSpan::new(Token::make_keyword(word), span);
-            tokens.splice(start.., replacement.split_terminator(' ').map(token));
-        }
+/// The token for a string. A binary one differs from a hexadecimal literal, which can be a number too.
+fn string(bytes: Vec<u8>, introducer: Option<&str>) -> Result<Token> {
+    let set = introducer.unwrap_or("n");
+    if !(is_among(set, "n _utf8 _utf8mb3 _utf8mb4 _binary")
+        || (is_among(set, "_latin1 _ascii") && bytes.is_ascii()))
+    {
+        return Err(Error::unsupported(format_args!(
+            "this string in the character set {}",
+            &set[1..]
+        )));
     }
+    Ok(match str::from_utf8(&bytes) {
+        Ok(text) if set != "_binary" && !text.contains('\0') => Token::SingleQuotedString(text.to_owned()),
+        _ => Token::DoubleQuotedByteStringLiteral(text::hex(&bytes)),
+    })
+}
+
+fn is_alias(keyword: Keyword) -> bool {
+    keyword == Keyword::NoKeyword || !is_among(&format!("{keyword:?}"), NO_ALIASES)
 }
 
 /// The text of each item of the SELECT with which `source` starts. MySQL names a column by it.
@@ -180,24 +179,35 @@ impl Dialect for Syntax {
     as_in! {
         MySqlDialect {};
         supports_string_literal_concatenation supports_bitwise_shift_operators supports_singular_value_keyword
-        require_interval_qualifier supports_limit_comma supports_insert_set supports_table_hints supports_match_against
+        supports_limit_comma supports_insert_set supports_table_hints
         supports_select_modifiers supports_update_order_by supports_cross_join_constraint
         supports_left_associative_joins_without_parens
     }
 
     as_in! {
-        MySqlDialect {},
-        dialect() -> std::any::TypeId;
-        is_identifier_start(letter: char) -> bool;
-        is_identifier_part(letter: char) -> bool;
-        is_table_factor_alias(is_explicit: bool, keyword: &Keyword, parser: &mut Parser) -> bool;
+    MySqlDialect {},
+    dialect() -> std::any::TypeId;
+    is_identifier_start(letter: char) -> bool;
+    is_identifier_part(letter: char) -> bool;
+    }
+
+    fn is_table_factor_alias(&self, is_explicit: bool, keyword: &Keyword, _: &mut Parser) -> bool {
+        is_explicit || is_alias(*keyword)
+    }
+
+    fn is_select_item_alias(&self, is_explicit: bool, keyword: &Keyword, _: &mut Parser) -> bool {
+        is_explicit || is_alias(*keyword)
+    }
+
+    fn supports_parens_around_table_factor(&self) -> bool {
+        true
     }
 
     fn prec_value(&self, precedence: Precedence) -> u8 {
         match precedence {
             Precedence::Xor => 7,
             Precedence::Eq | Precedence::Is => 17,
-            Precedence::Between | Precedence::Like => 20,
+            Precedence::Between | Precedence::Like => COMPARISON,
             Precedence::Caret => 45,
             other => MySqlDialect {}.prec_value(other),
         }
@@ -220,7 +230,7 @@ impl Dialect for Syntax {
             Token::Tilde => Some(UnaryOperator::BitwiseNot),
             Token::ExclamationMark => Some(UnaryOperator::Not),
             Token::Word(word) if word.keyword == Keyword::BINARY => None,
-            _ => return None,
+            _ => return super::calls::parse(parser),
         };
         parser.advance_token();
         Some(parser.parse_subexpr(PREFIX).map(Box::new).map(|expr| match op {

@@ -1,10 +1,10 @@
 //! MySQL's conversions. Where MySQL would clamp a value or give NULL for it, these fail.
 
-use super::{Class, Name, format, json};
+use super::{Class, Name, format, json, temporal};
 use crate::error::excerpt;
 use crate::numeric::{Numeric, Rounding};
 use crate::raw::{self, IntoValue, raw};
-use crate::time::{DAY, HOUR, Local, MINUTE, SECOND};
+use crate::time::{DAY, Local, SECOND};
 use crate::{Base, Error, Raw, Result, Type, Value, cast, state};
 
 /// What becomes of MySQL's warnings, such as that `'12 apples'` was read as 12.
@@ -91,64 +91,43 @@ fn integer(value: Raw<'_>, from: Class, strictness: Strictness) -> Result<i64> {
     .ok_or_else(beyond_bigint)
 }
 
-/// Reads `HH:MM[:SS[.fraction]]`.
-fn clock(text: &str) -> Option<i64> {
-    let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
-    let mut parts = whole.split(':');
-    let (hours, minutes) = (field(parts.next()?, 23)?, field(parts.next()?, 59)?);
-    let seconds = parts
-        .next()
-        .map_or(fraction.is_empty().then_some(0), |it| field(it, 59))?;
-    let is_valid = parts.next().is_none() && fraction.bytes().all(|it| it.is_ascii_digit());
-    let tenths: i64 = format!("{fraction:0<7.7}").parse().ok().filter(|_| is_valid)?;
-    Some(hours * HOUR + minutes * MINUTE + seconds * SECOND + (tenths + 5) / 10)
+pub(crate) fn not_a_time(text: &str, class: Class) -> Error {
+    let example = if class == Class::Time {
+        "a time of day as 10:00:00"
+    } else {
+        "a real date as 2024-03-01 10:00:00"
+    };
+    Error::new(
+        state::TRUNCATED_VALUE,
+        format_args!("Incorrect datetime value: '{}'; write {example}", excerpt(text)),
+    )
 }
 
-fn field(digits: &str, max: i64) -> Option<i64> {
-    let is_valid = digits.len() <= 2 && digits.bytes().all(|it| it.is_ascii_digit());
-    digits.parse().ok().filter(|it| is_valid && *it <= max)
-}
-
-/// Reads a date with a year of four digits, perhaps with a time and an offset.
-fn datetime(text: &str, strictness: Strictness) -> Option<Local> {
-    let text = (text
-        .strip_suffix('Z')
-        .filter(|_| strictness == Strictness::Lenient))
-    .unwrap_or(text);
-    let (date, time) = text.split_once([' ', 'T']).unwrap_or((text, "0:0"));
-    let [year, month, day] = match Vec::from_iter(date.split(['-', '/']))[..] {
-        [year, month, day] if year.len() == 4 => [year, month, day],
-        [_] if text.len() == 8 && text.is_ascii() => [date.get(..4)?, date.get(4..6)?, date.get(6..)?],
-        _ => return None,
-    };
-    let (time, offset) = match time.find(['+', '-']).map(|at| time.split_at(at)) {
-        // Whether a query heeds an offset depends on its plan.
-        Some((time, offset)) if offset.len() == 6 && strictness == Strictness::Strict => {
-            let east = clock(&offset[1..]).filter(|it| *it <= 14 * HOUR)?;
-            (time, if offset.starts_with('-') { -east } else { east })
-        }
-        _ => (time, 0),
-    };
-    let date = Local::of_parts(year.parse().ok()?, field(month, 12)?, field(day, 31)?).ok()?;
-    Some(Local(date.0 + clock(time)? - offset))
+pub(crate) fn time_of_day(micros: i64) -> Result<Local> {
+    (0..DAY)
+        .contains(&micros)
+        .then_some(Local(micros))
+        .ok_or_else(|| Error::unsupported("a time outside one day"))
 }
 
 fn time(value: Raw<'_>, from: Type, to: Class, strictness: Strictness) -> Result<Local> {
-    if from.class() != Class::Text {
+    if from.class().is_temporal() {
         return Local::read(value, from.base);
     }
-    let text = raw::string(value)?;
-    let (time, example) = match to {
-        Class::Time => (clock(text.trim_ascii()).map(Local), "a time of day as 10:00:00"),
-        _ => (
-            datetime(text.trim_ascii(), strictness),
-            "a real date as 2024-03-01 10:00:00",
-        ),
+    let text = format::string(value, from)?;
+    let date = match from.class().is_number() {
+        true => temporal::datetime(&temporal::padded_date(&text), strictness),
+        false => temporal::datetime(text.trim_ascii(), strictness),
     };
-    time.ok_or_else(|| {
-        let message = format_args!("Incorrect datetime value: '{}'; write {example}", excerpt(text));
-        Error::new(state::TRUNCATED_VALUE, message)
-    })
+    match date {
+        Some(date) if to != Class::Time || date.has_clock => Ok(date.time),
+        _ if to == Class::Time
+            && let Some(micros) = temporal::duration(text.trim_ascii()) =>
+        {
+            time_of_day(micros)
+        }
+        _ => Err(not_a_time(&text, to)),
+    }
 }
 
 impl Type {
@@ -157,12 +136,14 @@ impl Type {
         match (self.class(), self.traits.name) {
             (from, _) if from == to || from == Class::Null => true,
             (_, Some(Name::Bit)) => to.is_number(),
-            (_, Some(Name::Enum)) => matches!(to, Class::Text | Class::Binary),
+            (_, Some(Name::Enum | Name::Set)) => matches!(to, Class::Text | Class::Binary),
             _ if matches!(to, Class::Text | Class::Binary) => true,
             (Class::Text, _) => to != Class::Other,
+            (Class::Binary, _) => to.is_number() || to.is_temporal(),
+            (Class::Time, _) => to.is_number(),
             (Class::Json, _) => to.is_number(),
-            (Class::Date | Class::Datetime, _) => to.is_temporal() || to == Class::Json,
-            (from, _) => from.is_number() && (to.is_number() || to == Class::Json),
+            (Class::Date | Class::Datetime, _) => to != Class::Other,
+            (from, _) => from.is_number() && to != Class::Other,
         }
     }
 }
@@ -195,6 +176,27 @@ pub fn convert(value: Raw<'_>, from: Type, to: Type, strictness: Strictness) -> 
         target if target.is_number() && class == Class::Json => {
             let (value, from) = json::scalar(raw::string(value)?)?;
             convert(raw(&value), from, to, strictness)
+        }
+        target if target.is_number() && class == Class::Binary => {
+            let text = String::from_utf8_lossy(raw::bytes(value)?);
+            convert(Raw::Text(text.as_bytes()), Class::Text.ty(), to, strictness)
+        }
+        target if target.is_number() && class.is_temporal() => {
+            // The seconds carry over into the minutes.
+            let places = if target == Class::Integer {
+                Some(0)
+            } else {
+                from.places()
+            };
+            let ty = class.ty().with_places(places);
+            let digits =
+                format::string(raw(&convert(value, from, ty, strictness)?), ty)?.replace(['-', ' ', ':'], "");
+            convert(
+                raw(&Numeric::parse(&digits)?.into_value()?),
+                Class::Decimal.ty(),
+                to,
+                strictness,
+            )
         }
         Class::Integer => match integer(value, class, strictness)? {
             ..0 if to.traits.is_unsigned => Err(beyond_bigint()),
@@ -265,6 +267,9 @@ fn stored(value: Raw<'_>, from: Type, to: Type) -> Result<Value> {
         _ if value == Raw::Null => return Ok(Value::Null),
         _ if let Some(zero) = zero_date(value, from, to).filter(|_| traits.takes_zero) => return Ok(zero),
         _ if zero_date(value, from, to).is_some() => return Err(misfit(state::TRUNCATED_VALUE)),
+        (Class::Date | Class::Datetime, Name::Year) => {
+            i64::from(chrono::Datelike::year(&Local::read(value, from.base)?.date())).into_value()?
+        }
         (Class::Text | Class::Binary, Name::Bit) => {
             let mut bytes = raw::bytes(value)?.iter();
             let bits = bytes.try_fold(0_i64, |bits, byte| {
@@ -272,8 +277,9 @@ fn stored(value: Raw<'_>, from: Type, to: Type) -> Result<Value> {
             });
             bits.ok_or_else(beyond_bigint)?.into_value()?
         }
-        (Class::Text, _) if to.class() == Class::Integer => {
-            let whole = decimal(value, class, Strictness::Strict)?.to_integer();
+        (Class::Text | Class::Binary, _) if to.class() == Class::Integer => {
+            let text = format::string(value, from)?;
+            let whole = decimal(Raw::Text(text.as_bytes()), Class::Text, Strictness::Strict)?.to_integer();
             whole.ok_or_else(beyond_bigint)?.into_value()?
         }
         (Class::Text | Class::Datetime, Name::Date) => {
@@ -288,6 +294,8 @@ fn stored(value: Raw<'_>, from: Type, to: Type) -> Result<Value> {
         _ => usize::from(traits.width),
     };
     match converted {
+        Value::Integer(short @ 1..100) if name == Name::Year => temporal::full_year(short).into_value(),
+        Value::Integer(0) if name == Name::Year && class.is_number() => Ok(converted),
         Value::Integer(integer) => {
             let (bits, integer) = (name.bits(), i128::from(integer));
             check(match name {

@@ -8,6 +8,7 @@ pub(crate) mod convert;
 pub(crate) mod format;
 pub(crate) mod json;
 mod tally;
+pub(crate) mod temporal;
 mod types;
 
 pub use collation::COLLATION;

@@ -40,6 +40,7 @@ pub enum Name {
     Timestamp,
     Time,
     Json,
+    Set,
     Enum,
     Char,
     Varchar,
@@ -57,7 +58,7 @@ pub enum Name {
 
 /// Each type with its spelling, its base, and the bits of an integer or of a long value's length.
 #[rustfmt::skip]
-static NAMES: [(Name, &str, Base, u32); 28] = [
+static NAMES: [(Name, &str, Base, u32); 29] = [
     (Name::TinyInt, "tinyint", Base::Int8, 8),
     (Name::SmallInt, "smallint", Base::Int8, 16),
     (Name::MediumInt, "mediumint", Base::Int8, 24),
@@ -73,6 +74,7 @@ static NAMES: [(Name, &str, Base, u32); 28] = [
     (Name::Timestamp, "timestamp", Base::Timestamp, 0),
     (Name::Time, "time", Base::Time, 0),
     (Name::Json, "json", Base::Json, 0),
+    (Name::Set, "set", Base::Text, 0),
     (Name::Enum, "enum", Base::Text, 0),
     (Name::Char, "char", Base::Text, 0),
     (Name::Varchar, "varchar", Base::Text, 0),
@@ -107,6 +109,11 @@ impl Name {
     /// Whether it is one of the `text` and `blob` types.
     pub fn is_long(self) -> bool {
         self > Name::Enum && self.bits() > 0
+    }
+
+    /// Whether it is `enum` or `set`.
+    pub fn has_members(self) -> bool {
+        matches!(self, Name::Enum | Name::Set)
     }
 
     /// The type without a length, a precision and a collation.

@@ -2,15 +2,16 @@
 
 use super::{integer, text_of};
 use crate::analyze::aggregate::Decoration;
-use crate::analyze::compare::check_ordered;
+use crate::analyze::compare::{check_ordered, key};
 use crate::analyze::{Analyzer, Typed};
 use crate::tree::list;
 use crate::tree::{Part, Sql, sql};
-use orion_sql_types::mysql::{Class, Name};
+use orion_sql_types::mysql::{COLLATION, Class};
 use orion_sql_types::{Error, Result, Value};
 
 pub(crate) const AGGREGATES: &str = "count sum avg min max group_concat json_arrayagg row_number rank dense_rank \
-    percent_rank cume_dist ntile lag lead first_value last_value nth_value";
+    percent_rank cume_dist ntile lag lead first_value last_value nth_value json_objectagg bit_and bit_or bit_xor \
+variance var_pop var_samp std stddev stddev_pop stddev_samp";
 
 /// Whether a decimal may have more places than its type.
 pub(crate) fn has_average(value: &Typed) -> bool {
@@ -18,6 +19,14 @@ pub(crate) fn has_average(value: &Typed) -> bool {
 }
 
 impl Decoration {
+    /// Combines the values with the function of two arguments that has this signature.
+    fn fold(&self, signature: &str, value: &Typed) -> Sql {
+        self.call(
+            if self.moves { "pg_fold_window" } else { "pg_fold" },
+            sql!("'{}', {}", signature, value),
+        )
+    }
+
     fn call(&self, name: &str, arguments: impl Part) -> Sql {
         let distinct = if self.is_distinct { "DISTINCT " } else { "" };
         sql!("{}({}{}{}){}", name, distinct, arguments, self.order, self.after)
@@ -32,6 +41,7 @@ impl Analyzer<'_> {
         mut arguments: Vec<Typed>,
         decoration: Decoration,
     ) -> Result<Typed> {
+        arguments = arguments.into_iter().map(|value| self.padded(value)).collect();
         let of_class = |sql, class: Class| Ok(Typed::new(sql, class.ty()));
         let has_offset = matches!(
             arguments.get(1).map(Typed::value),
@@ -40,10 +50,67 @@ impl Analyzer<'_> {
         match (name, &mut arguments[..]) {
             ("count", []) => of_class(decoration.call(name, "*"), Class::Integer),
             ("count", [value]) => of_class(decoration.call(name, &value.collated()), Class::Integer),
+            ("count", values) if decoration.is_distinct => {
+                let mut texts = values
+                    .iter()
+                    .filter(|value| value.ty.class() == Class::Text)
+                    .map(|value| value.ty.traits.is_caseless);
+                let is_caseless = texts.next().unwrap_or(false);
+                if texts.any(|other| other != is_caseless)
+                    || values.iter().any(|value| value.sql.is_volatile())
+                {
+                    return Err(Error::unsupported("COUNT(DISTINCT) of these values"));
+                }
+                // SQLite's DISTINCT needs an aggregate of one argument.
+                let quoted = values
+                    .iter()
+                    .map(|value| Ok(sql!("nullif(quote({}), 'NULL' COLLATE BINARY)", key(value)?)));
+                let row = sql!(
+                    "({})",
+                    Sql::joined(" || ',' || ", quoted.collect::<Result<Vec<_>>>()?)
+                );
+                of_class(
+                    decoration.call(name, row.collate(if is_caseless { COLLATION } else { "BINARY" })),
+                    Class::Integer,
+                )
+            }
+            (
+                "variance" | "var_pop" | "var_samp" | "std" | "stddev" | "stddev_pop" | "stddev_samp",
+                [value],
+            ) => {
+                let real = self.as_class(value.clone(), Class::Double)?;
+                let arguments = [
+                    self.gathered(real, &decoration)?,
+                    integer(name.ends_with("samp").into()),
+                ];
+                let variance = self.helper("_my__variance", &arguments, Class::Double.ty());
+                if name.starts_with("var") {
+                    Ok(variance)
+                } else {
+                    self.mysql_call("sqrt", vec![variance])
+                }
+            }
+            ("bit_and" | "bit_or" | "bit_xor", [value]) if value.ty.class() != Class::Binary => {
+                self.note_recent();
+                let bits = self.as_class(value.clone(), Class::Integer)?;
+                let folded = decoration.fold(&format!("_my__{name} int8 int8 int8"), &bits);
+                // Only a decimal holds all 64 bits.
+                let digits = sql!(
+                    "format('%llu', coalesce({}, {}))",
+                    folded,
+                    if name == "bit_and" { -1 } else { 0 }
+                );
+                Ok(Typed::new(digits, Class::Decimal.ty().with_places(Some(0))))
+            }
+            ("json_objectagg", [_, _]) => {
+                let member = self.mysql_call("json_object", arguments)?;
+                let members = sql!("('[' || {} || ']')", decoration.call("group_concat", &member));
+                Ok(self.helper("_my__object_of", &[Typed::new(members, member.ty)], member.ty))
+            }
             ("min" | "max", [value]) => {
                 check_ordered(value.ty)?;
-                let mut ty = value.ty;
-                ty.traits.name.take_if(|it| *it == Name::Enum);
+                let mut ty = super::convert::as_integer(value.ty);
+                ty.traits.name.take_if(|name| name.has_members());
                 Ok(Typed::new(decoration.call(name, &value.collated()), ty))
             }
             ("sum", [value]) => self.sum(value.clone(), &decoration),
@@ -134,22 +201,26 @@ impl Analyzer<'_> {
             });
         }
         if decoration.is_distinct {
-            return Err(Error::unsupported(
-                "DISTINCT in a sum or an average of other numbers than integers",
-            ));
+            let all = self.gathered(value, decoration)?;
+            return Ok(self.helper("_my__total", &[all], ty));
         }
-        let (name, plain) = (
-            if decoration.moves {
-                "pg_fold_window"
-            } else {
-                "pg_fold"
-            },
-            ty.plain().to_string(),
-        );
-        let value = self.mysql_convert(value, ty)?;
+        let (plain, value) = (ty.plain(), self.mysql_convert(value, ty)?);
+        let sum = decoration.fold(&format!("+ {plain} {plain} {plain}"), &value);
+        // MySQL's sum starts at zero, so it is never -0.
         Ok(Typed::new(
-            decoration.call(name, &sql!("'+ {} {} {}', {}", plain, plain, plain, value.sql)),
+            if ty.class() == Class::Double {
+                sql!("({} + 0.0)", sum)
+            } else {
+                sum
+            },
             ty,
         ))
+    }
+
+    /// The numbers of all rows, as a text with commas.
+    fn gathered(&mut self, mut number: Typed, decoration: &Decoration) -> Result<Typed> {
+        number.ty = number.ty.class().ty().with_places(number.ty.places());
+        let text = self.as_class(number, Class::Text)?;
+        Ok(Typed::new(decoration.call("group_concat", &text), text.ty))
     }
 }

@@ -2,22 +2,25 @@
 //! on more.
 
 use super::aggregate::AGGREGATES;
-use super::convert::{cast_text, common_text};
+use super::convert::{as_integer, cast_text, common_text, own_places};
 use super::{integer, text_of};
 use crate::Argument;
+use crate::analyze::Origin;
+use crate::analyze::expr::repeatable;
 use crate::analyze::overload::{DEFINITIONS, Definition, Kind};
+use crate::analyze::scope::read_column;
 use crate::analyze::{Analyzer, Typed};
+use crate::mysql::calls::unit_of;
 use crate::mysql::syntax::is_among;
 use crate::postgres::call::{Expansion, plain_arguments};
 use crate::reader::{name_of, unsupported};
+use crate::schema::Rule;
 use crate::tree::list;
 use crate::tree::{Sql, sql};
 use orion_sql_types::mysql::Class;
 use orion_sql_types::signature::Pattern;
 use orion_sql_types::{Base, Error, Result, Value};
-use sqlparser::ast::{Expr, Function, FunctionArguments, Interval};
-
-pub(crate) const UNITS: &str = "year quarter month week day hour minute second microsecond";
+use sqlparser::ast::{Expr, Function, FunctionArguments};
 
 const CLOCKS: &str = "now current_timestamp localtime localtimestamp utc_timestamp sysdate";
 
@@ -31,7 +34,17 @@ impl Analyzer<'_> {
         let list = match &function.args {
             _ if is_private || has_others => return Err(unsupported("the call", function)),
             FunctionArguments::None => return self.mysql_call(&name, Vec::new()),
+            _ if name == "get_format" => return Err(unsupported("the call", function)),
             FunctionArguments::List(list) if is_among(&name, AGGREGATES) => {
+                let is_in_outer = self
+                    .scopes
+                    .iter()
+                    .rev()
+                    .skip(1)
+                    .any(|scope| scope.allows_aggregates);
+                if is_in_outer && !self.scope().allows_aggregates && function.over.is_none() {
+                    return Err(Error::unsupported("an aggregate of an outer query"));
+                }
                 return self.aggregate(&name, function, list);
             }
             FunctionArguments::List(list)
@@ -48,13 +61,28 @@ impl Analyzer<'_> {
             ("date_add" | "date_sub" | "adddate" | "subdate", [time, Expr::Interval(interval)]) => {
                 self.mysql_interval(time, sign, interval)
             }
-            ("adddate" | "subdate", [time, days]) => self.add_time(time, sign, days, "day"),
+            ("adddate" | "subdate", [time, days]) => self.add_interval(time, sign, days, "day"),
             ("timestampadd", [Expr::Identifier(unit), count, time]) => {
-                self.add_time(time, sign, count, &name_of(unit))
+                self.add_interval(time, sign, count, &unit_of(&unit.value).unwrap_or_default())
             }
             ("timestampdiff", [Expr::Identifier(unit), from, to]) => {
-                let arguments = vec![self.expr(from)?, self.expr(to)?, text_of(&name_of(unit))];
+                let arguments = vec![
+                    self.expr(from)?,
+                    self.expr(to)?,
+                    text_of(&unit_of(&unit.value).unwrap_or_default()),
+                ];
                 self.mysql_call("_difference", arguments)
+            }
+            ("extract", [Expr::Identifier(unit), time]) => {
+                self.expr(time).and_then(|time| self.extract(&unit.value, time))
+            }
+            ("match", [Expr::Value(modifier), query, columns @ ..]) => self.mysql_match(
+                &modifier.value.clone().into_string().unwrap_or_default(),
+                query,
+                columns,
+            ),
+            ("default", [column @ (Expr::Identifier(_) | Expr::CompoundIdentifier(_))]) => {
+                self.expr(column).and_then(|value| self.default_of(&value))
             }
             ("values", [Expr::Identifier(column)]) => {
                 self.column(&[super::write::INSERTED.to_owned(), name_of(column)])
@@ -62,6 +90,12 @@ impl Analyzer<'_> {
             ("any_value", [expr]) => {
                 let uses = self.scope().uses.len();
                 self.expr(expr).inspect(|_| self.scope().uses.truncate(uses))
+            }
+            ("time_to_sec", [Expr::Function(inner)])
+                if is_among(&inner.name.to_string(), "timediff")
+                    && let FunctionArguments::List(list) = &inner.args =>
+            {
+                self.mysql_call_with("_seconds_apart", &plain_arguments(&list.args)?)
             }
             ("row", items @ [_, _, ..]) => self.row(items.iter().copied()),
             (_, arguments) => self.mysql_call_with(&name, arguments),
@@ -82,10 +116,16 @@ impl Analyzer<'_> {
         match (name, arguments.len()) {
             ("coalesce", 1..) => {
                 let values = self.mysql_unify(arguments)?;
-                Ok(Typed::new(
-                    sql!("coalesce({}, NULL)", list(values.iter().map(|it| &it.sql))),
-                    values[0].ty,
-                ))
+                let sql = sql!("coalesce({}, NULL)", list(values.iter().map(|it| &it.sql)));
+                let origin = if has(Class::Date) {
+                    Origin::Branch
+                } else {
+                    Origin::Computed
+                };
+                Ok(Typed {
+                    origin,
+                    ..Typed::new(sql, values[0].ty)
+                })
             }
             ("greatest" | "least", 2..=100) => {
                 let kind = |it: &orion_sql_types::Type| {
@@ -119,11 +159,23 @@ impl Analyzer<'_> {
                     _ => Typed::new(sql!("({} || '')", sql), common_text(types.iter())),
                 })
             }
-            ("week", 2) if let Some(Value::Integer(mode @ (0 | 3))) = arguments[1].value() => self
-                .mysql_call(
-                    if *mode == 0 { "week" } else { "weekofyear" },
-                    vec![arguments.remove(0)],
-                ),
+            ("addtime" | "subtime", 2) => Ok(self.add_time(
+                arguments.remove(0),
+                arguments.remove(0),
+                if name == "addtime" { 1 } else { -1 },
+            )),
+            ("dayname" | "monthname", 1) => Ok(Typed {
+                origin: Origin::TimeText,
+                ..self.defined_call(name, arguments)?
+            }),
+            ("substring", 3) if types[0].class() == Class::Binary => self.defined_call("_bytes", arguments),
+            ("str_to_date", 2) => self.str_to_date(arguments.remove(0), arguments.remove(0)),
+            ("elt" | "field" | "interval", 2..) => {
+                self.choice(name, repeatable(arguments.remove(0), name)?, arguments)
+            }
+            ("abs" | "floor" | "ceiling", 1) => self
+                .as_number(arguments.remove(0))
+                .and_then(|number| self.defined_call(name, vec![number])),
             ("regexp_like", 3)
                 if let Some(Value::Text(flag)) = arguments[2].value()
                     && (flag == "c" || flag == "i") =>
@@ -134,7 +186,11 @@ impl Analyzer<'_> {
                 self.mysql_call("_regexp", vec![text, arguments.remove(0)])
             }
             ("nullif", 2) if !types[0].class().is_temporal() => {
-                self.null_if_equal(arguments.remove(0), arguments.remove(0))
+                let value = self.null_if_equal(arguments.remove(0), arguments.remove(0))?;
+                Ok(Typed {
+                    ty: as_integer(value.ty),
+                    ..value
+                })
             }
             ("round", 1) => self.round(name, arguments.remove(0), integer(0)),
             ("round" | "truncate", 2) => self.round(name, arguments.remove(0), arguments.remove(0)),
@@ -162,6 +218,90 @@ impl Analyzer<'_> {
             }
             _ => self.defined_call(name, arguments),
         }
+    }
+
+    /// ELT, FIELD or INTERVAL, which compare their first argument with each of the others or with its position.
+    fn choice(&mut self, name: &str, mut first: Typed, mut others: Vec<Typed>) -> Result<Typed> {
+        let all = |test: fn(Class) -> bool| {
+            others
+                .iter()
+                .chain([&first])
+                .map(|value| value.ty.class())
+                .all(|class| class == Class::Null || test(class))
+        };
+        let class = match name {
+            _ if name == "elt" && others.iter().any(|value| value.ty.class() == Class::Binary) => {
+                Class::Binary
+            }
+            "elt" => Class::Text,
+            "field" if all(|class| class == Class::Text) => Class::Text,
+            _ if all(|class| class == Class::Integer) => Class::Integer,
+            _ if all(|class| class <= Class::Decimal) => Class::Decimal,
+            _ if name == "interval" || all(|class| class.is_number() || class == Class::Text) => {
+                Class::Double
+            }
+            _ => return Err(Error::unsupported("field() of values of these types")),
+        };
+        first = self.as_class(first, if name == "elt" { Class::Integer } else { class })?;
+        others = others
+            .into_iter()
+            .map(|value| self.as_class(value, class))
+            .collect::<Result<_>>()?;
+        if name == "elt" {
+            let values = self.mysql_unify(others)?;
+            let branches = values
+                .iter()
+                .zip(1..)
+                .map(|(value, number)| sql!(" WHEN {} THEN {}", number, value));
+            return Ok(Typed::new(
+                sql!("(CASE {}{} END)", first, Sql::joined("", branches)),
+                values[0].ty,
+            ));
+        }
+        super::share_collation(&mut first, &mut others);
+        let (operator, start, otherwise) = if name == "field" {
+            ("=", 1, 0)
+        } else {
+            ("<", 0, others.len())
+        };
+        let mut branches = vec![sql!(" WHEN {} IS NULL THEN {}", first, start - 1)];
+        for (other, number) in others.into_iter().zip(start..) {
+            branches.push(sql!(
+                " WHEN {} THEN {}",
+                self.compare(operator, first.clone(), other)?,
+                number
+            ));
+        }
+        Ok(Typed::new(
+            sql!("(CASE{} ELSE {} END)", Sql::joined("", branches), otherwise),
+            Class::Integer.ty(),
+        ))
+    }
+
+    /// DEFAULT(column).
+    fn default_of(&mut self, value: &Typed) -> Result<Typed> {
+        let schema = self.schema;
+        let table = schema.tables.values().find_map(|table| match value.origin {
+            Origin::Column(oid, position) if oid == table.oid && table.view.is_none() => {
+                Some((table, position))
+            }
+            _ => None,
+        });
+        let is_plain = |column: &crate::schema::Column| {
+            column.numbering.is_none()
+                && column.is_required() == value.is_never_null
+                && column
+                    .clause(&Rule::Default)
+                    .is_none_or(|clause| !clause.uses_clock())
+        };
+        let (table, position) = table
+            .filter(|(table, position)| is_plain(&table.columns[*position]))
+            .ok_or_else(|| Error::unsupported("DEFAULT() of this column"))?;
+        let sql = self.default(table, position)?;
+        Ok(Typed {
+            is_never_null: false,
+            ..read_column(&table.columns[position], false, sql)
+        })
     }
 
     /// Of several definitions, the first whose parameters have the classes of the arguments counts, or else
@@ -193,7 +333,7 @@ impl Analyzer<'_> {
             .into_iter()
             .zip(patterns)
             .map(|(value, pattern)| match pattern {
-                Pattern::Exact(ty) => self.as_class(value, ty.class()),
+                Pattern::Exact(ty) => self.as_class(self.time_or_null(value, ty.class()), ty.class()),
                 _ => Ok(value),
             });
         let mut arguments = converted.collect::<Result<Vec<_>>>()?;
@@ -202,7 +342,11 @@ impl Analyzer<'_> {
             Pattern::Exact(ty) => ty.class().ty(),
             _ => Class::Other.ty(),
         };
-        ty = ty.with_places(arguments.first().and_then(|it| it.ty.places()));
+        let places = match shown {
+            "timediff" | "maketime" => arguments.iter().map(own_places).max(),
+            _ => arguments.first().and_then(|first| first.ty.places()),
+        };
+        ty = ty.with_places(places);
         if definition.kind == Kind::Macro {
             let is_repeated = |number: usize| definition.body.matches(&format!("?{number}")).count() > 1;
             if (1..)
@@ -220,7 +364,7 @@ impl Analyzer<'_> {
             );
         }
         // Most functions have the collation of their first argument.
-        let deciding = if is_among(shown, "like regexp concat_ws") {
+        let deciding = if is_among(shown, "like regexp concat_ws find_in_set make_set") {
             arguments.len()
         } else {
             1
@@ -249,10 +393,13 @@ impl Analyzer<'_> {
                 return self.defined_call(&format!("_{name}"), vec![value, places]);
             }
             Some(Value::Integer(places)) => (*places).clamp(-100, own.unwrap_or(30).into()),
+            // The result keeps the places of the value.
             _ => {
-                return Err(Error::unsupported(format_args!(
-                    "{name}() of a decimal or an integer to places that are no constant"
-                )));
+                let ty = Class::Decimal.ty().with_places(own);
+                let places = Typed::new(sql!("max(-100, min({}, 30))", places), Base::Int4.ty());
+                let arguments = [self.as_class(value, Class::Decimal)?, places];
+                let rounded = self.helper(&name[..5], &arguments, Class::Decimal.ty());
+                return self.mysql_convert(rounded, if class == Class::Integer { class.ty() } else { ty });
             }
         };
         let (ty, operation) = (
@@ -262,63 +409,5 @@ impl Analyzer<'_> {
         let arguments = [self.as_class(value, Class::Decimal)?, Typed::integer(places)];
         let rounded = self.helper(operation, &arguments, ty);
         self.as_class(rounded, class)
-    }
-
-    pub(crate) fn mysql_interval(&mut self, time: &Expr, sign: &str, interval: &Interval) -> Result<Typed> {
-        let unit = interval
-            .leading_field
-            .as_ref()
-            .filter(|_| interval.last_field.is_none());
-        self.add_time(
-            time,
-            sign,
-            &interval.value,
-            &unit
-                .map(|it| it.to_string().to_ascii_lowercase())
-                .unwrap_or_default(),
-        )
-    }
-
-    fn add_time(&mut self, time: &Expr, sign: &str, count: &Expr, unit: &str) -> Result<Typed> {
-        let (time, mut count, mut unit) = (self.expr(time)?, self.expr(count)?, unit);
-        let (class, is_daily) = (time.ty.class(), is_among(unit, "year quarter month week day"));
-        // MySQL returns a string for a string, in the form of a date if that has no time.
-        let is_date = match time.value() {
-            Some(Value::Text(text)) if class == Class::Text => !text.contains(':'),
-            _ if class == Class::Text => {
-                return Err(Error::unsupported("date arithmetic on a string without a CAST"));
-            }
-            _ => class == Class::Date,
-        };
-        let time = self.as_class(time, Class::Datetime)?;
-        let mut places = if unit == "microsecond" {
-            Some(6)
-        } else {
-            time.ty.places()
-        };
-        if unit == "second" && count.ty.class() != Class::Integer {
-            let seconds = self.as_number(count)?;
-            places = places.max(Some(seconds.ty.places().unwrap_or(6)));
-            (count, unit) = (
-                self.mysql_arithmetic("*", seconds, integer(1_000_000))?,
-                "microsecond",
-            );
-        }
-        let count = self.as_class(count, Class::Integer)?;
-        let count = Typed::new(sql!("({} {})", sign, count.sql), Class::Integer.ty());
-        let ty = if is_date && is_daily {
-            Class::Date
-        } else {
-            Class::Datetime
-        }
-        .ty();
-        let sum = self.helper("_my__add", &[time, count, text_of(unit)], ty.with_places(places));
-        match (class, places) {
-            (Class::Text, Some(1..)) => Err(Error::unsupported(
-                "date arithmetic with fractions on a string without a CAST",
-            )),
-            (Class::Text, _) => self.as_class(sum, Class::Text),
-            _ => Ok(sum),
-        }
     }
 }

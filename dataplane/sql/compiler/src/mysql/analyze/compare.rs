@@ -1,30 +1,64 @@
 //! MySQL's comparisons. A column stays as it is stored wherever that is possible, so that its index serves.
 
-use super::convert::common_text;
+use super::convert::{check_number, common_text, is_hexadecimal};
 use super::is_column;
 use crate::analyze::compare::{any_of, keys};
-use crate::analyze::{Analyzer, Typed};
+use crate::analyze::{Analyzer, Field, Typed};
 use crate::postgres::coerce::nearest;
 use crate::tree::list;
 use crate::tree::{Part, Sql, sql};
 use orion_sql_types::mysql::{COLLATION, Class, Name};
-use orion_sql_types::{Base, Error, Result, Value};
+use orion_sql_types::{Base, Error, Result, Value, state};
 
 impl Analyzer<'_> {
     /// The SQL by which two values are compared.
     pub(crate) fn mysql_comparable(&mut self, left: Typed, right: Typed) -> Result<(Sql, Sql)> {
         let mut both = [left, right];
         self.prefer_text(&mut both)?;
+        if let Some(time) = both.iter().position(|value| value.ty.class().is_temporal())
+            && both[1 - time].ty.class().is_number()
+        {
+            // Beside a column, MySQL reads a constant as a time. Elsewhere its plan decides.
+            if !is_column(&both[time])
+                || (both[1 - time].value().is_none() && both[1 - time].sql.parameter().is_none())
+            {
+                return Err(Error::unsupported(
+                    "this comparison of a date or a time with a number",
+                ));
+            }
+            both[1 - time] =
+                self.as_class(both[1 - time].clone(), both[time].ty.class().max(Class::Datetime))?;
+        }
+        if let Some(number) = both.iter().position(|value| value.ty.class().is_number())
+            && is_hexadecimal(both[1 - number].ty)
+        {
+            both[1 - number] = self.as_number(both[1 - number].clone())?;
+        }
         let [left, right] = both;
         let (types, class) = ([left.ty, right.ty], left.ty.class().max(right.ty.class()));
         let has = |class: Class| types.iter().any(|it| it.class() == class);
         let has_number = types.iter().any(|it| it.class().is_number());
-        // MySQL takes 24 for the year 2024.
-        let is_short = |it: &Typed| {
-            !matches!(it.value(), Some(Value::Integer(100..) | Value::Null)) && it.value().is_some()
+        // Beside a column, MySQL takes the constant 24 for the year 2024.
+        let is_short = |value: &Typed| {
+            value.sql.parameter().is_some()
+                || !matches!(value.value(), None | Some(Value::Integer(100..) | Value::Null))
         };
-        let is_year = types.iter().any(|it| it.traits.name == Some(Name::Year))
-            && (is_short(&left) || is_short(&right));
+        let is_year = |value: &Typed| value.ty.traits.name == Some(Name::Year);
+        let has_short_year = (is_year(&left) && is_short(&right)) || (is_year(&right) && is_short(&left));
+        if has_short_year && matches!(class, Class::Integer | Class::Text) {
+            let mut key = |value: Typed| match is_year(&value) {
+                true => Ok(value.sql),
+                false => self.number_key(value).map(|year| {
+                    sql!(
+                        "({} + iif({} BETWEEN 1 AND 99, iif({} < 70, 2000, 1900), 0))",
+                        year,
+                        year,
+                        year
+                    )
+                }),
+            };
+            return Ok((key(left)?, key(right)?));
+        }
         let both = |this: &mut Self, key: &dyn Fn(&mut Self, Typed) -> Result<Sql>| {
             Ok((key(this, left.clone())?, key(this, right.clone())?))
         };
@@ -38,7 +72,7 @@ impl Analyzer<'_> {
             Class::Other if types.iter().any(|it| it.is(Base::Dynamic)) => {
                 Err(crate::analyze::compare::untyped())
             }
-            _ if class == Class::Other || has(Class::Json) || is_year => refusal(),
+            _ if class == Class::Other || has(Class::Json) || has_short_year => refusal(),
             Class::Null | Class::Integer => Ok((left.sql, right.sql)),
             Class::Decimal => {
                 let both = [self.as_class(left, class)?, self.as_class(right, class)?];
@@ -85,8 +119,38 @@ impl Analyzer<'_> {
         }
     }
 
+    /// CASE and BETWEEN compare JSON as a text or as a number.
+    pub(crate) fn mysql_listed(&mut self, operator: &str, left: Typed, right: Typed) -> Result<Typed> {
+        let classes = [left.ty.class(), right.ty.class()];
+        if !classes.contains(&Class::Json) {
+            return self.compare(operator, left, right);
+        }
+        let class = if classes.iter().any(|class| class.is_number()) {
+            Class::Double
+        } else {
+            Class::Text
+        };
+        let (left, right) = (self.as_class(left, class)?, self.as_class(right, class)?);
+        self.compare(operator, left, right)
+    }
+
+    /// Compares two values or two rows. A row within a row counts as its members.
+    pub(super) fn mysql_compare(&mut self, operator: &str, left: Typed, right: Typed) -> Result<Typed> {
+        let mut sides = [Vec::new(), Vec::new()];
+        flatten(left, right, &mut sides)?;
+        let [left, right] = sides.map(|mut fields| {
+            if fields.len() == 1 {
+                fields.remove(0).value
+            } else {
+                Typed::record(fields)
+            }
+        });
+        self.compare(operator, left, right)
+    }
+
     /// A value as an integer or a float, which SQLite compares as MySQL compares doubles.
     fn number_key(&mut self, value: Typed) -> Result<Sql> {
+        check_number(&value)?;
         Ok(match value.ty.class() {
             Class::Text if value.ty.converts_to(Class::Double) => {
                 let text = self.as_class(value, Class::Text)?;
@@ -127,7 +191,7 @@ impl Analyzer<'_> {
         if !left.fields.is_empty() {
             let tests = items
                 .into_iter()
-                .map(|it| Ok(self.compare("=", left.clone(), it)?.sql));
+                .map(|it| Ok(self.mysql_compare("=", left.clone(), it)?.sql));
             return Ok(Typed::boolean(any_of(&tests.collect::<Result<Vec<_>>>()?)));
         }
         // One list for each form in which the value is compared.
@@ -144,4 +208,22 @@ impl Analyzer<'_> {
             .map(|(key, items)| sql!("({} IN ({}))", key, list(items)));
         Ok(Typed::boolean(any_of(&Vec::from_iter(tests))))
     }
+}
+
+fn flatten(left: Typed, right: Typed, sides: &mut [Vec<Field>; 2]) -> Result<()> {
+    if left.fields.len() != right.fields.len() {
+        let message = format_args!("Operand should contain {} column(s)", left.fields.len().max(1));
+        return Err(Error::new(state::OPERAND_COLUMNS, message));
+    }
+    if left.fields.is_empty() {
+        sides
+            .iter_mut()
+            .zip([left, right])
+            .for_each(|(side, value)| side.push(Field::new("", value)));
+        return Ok(());
+    }
+    left.fields
+        .into_iter()
+        .zip(right.fields)
+        .try_for_each(|(left, right)| flatten(left.value, right.value, sides))
 }

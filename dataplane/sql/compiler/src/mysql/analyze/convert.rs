@@ -2,7 +2,7 @@
 
 use super::aggregate::has_average;
 use super::{integer, text_of};
-use crate::analyze::{Analyzer, Destination, Typed};
+use crate::analyze::{Analyzer, Destination, Origin, Typed, key};
 use crate::schema::Column;
 use crate::sql::literal;
 use crate::tree::Node;
@@ -10,7 +10,7 @@ use crate::tree::list;
 use crate::tree::{Part, Sql, sql};
 use crate::{Assigned, Effect};
 use orion_sql_types::mysql::{self, Class, Name, Strictness};
-use orion_sql_types::{Base, Error, Result, Type, Value, raw, state};
+use orion_sql_types::{Base, Error, Result, Type, Value, functions, raw, state};
 
 /// The type of a text that is made of texts of these types, or by which they are compared.
 ///
@@ -44,8 +44,11 @@ pub(crate) fn common_type(types: &[Type]) -> Result<Type> {
     let Some(&first) = known.clone().next() else {
         return Ok(Class::Null.ty());
     };
-    if all(&|it| *it == first) && first.traits.name != Some(Name::Enum) && first.base != Base::Record {
-        return Ok(first);
+    if all(&|it| *it == first)
+        && !first.traits.name.is_some_and(Name::has_members)
+        && first.base != Base::Record
+    {
+        return Ok(as_integer(first));
     }
     let highest = known.clone().map(|it| it.class()).max().unwrap_or(Class::Null);
     let is_unsigned = all(&|it| it.traits.is_unsigned);
@@ -97,9 +100,67 @@ pub(crate) fn share_collation(value: &mut Typed, others: &mut [Typed]) {
     }
 }
 
+/// The type of a value that a function passes on. Only a condition itself is a boolean in JSON.
+pub(super) fn as_integer(ty: Type) -> Type {
+    if ty.is(Base::Bool) {
+        Class::Integer.ty()
+    } else {
+        ty
+    }
+}
+
+/// Fails if MySQL would take another number for a value than that of its text or its type.
+pub(super) fn check_number(value: &Typed) -> Result<()> {
+    match (&value.origin, value.ty.class()) {
+        (Origin::TimeText, Class::Text) | (Origin::Branch, Class::Datetime) => {
+            Err(Error::unsupported("this date or name of a day as a number"))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Whether a binary string comes from a literal such as `0x41`, which is a number where one is needed.
+pub(super) fn is_hexadecimal(ty: Type) -> bool {
+    ty.class() == Class::Binary && ty.traits.is_coercible
+}
+
+/// The places of the seconds that a value has as a time.
+pub(super) fn own_places(value: &Typed) -> u32 {
+    match value.value() {
+        Some(Value::Text(text)) if value.ty.class() == Class::Text => {
+            let (whole, fraction) = text.rsplit_once('.').unwrap_or_default();
+            let is_date = whole.contains('.') && !whole.contains([' ', ':']);
+            fraction
+                .bytes()
+                .take_while(|digit| digit.is_ascii_digit() && !is_date)
+                .count() as u32
+        }
+        _ => value.ty.places().unwrap_or(6),
+    }
+}
+
+/// The number that a hexadecimal literal, an `enum` or a `set` stands for.
+fn own_number(value: &Typed) -> Result<Option<Typed>> {
+    check_number(value)?;
+    match value.value() {
+        _ if value.members.is_some() => Ok(Some(Typed::new(key(value)?, Class::Integer.ty()))),
+        _ if !is_hexadecimal(value.ty) => Ok(None),
+        Some(Value::Blob(bytes))
+            if let Some(number) = bytes.iter().try_fold(0_i64, |number, byte| {
+                Some(number.checked_mul(256)? + i64::from(*byte))
+            }) =>
+        {
+            let mut value = integer(number);
+            value.ty.traits.is_unsigned = true;
+            Ok(Some(value))
+        }
+        _ => Err(Error::unsupported("this hexadecimal string as a number")),
+    }
+}
+
 fn refusal(from: Type, to: Type) -> Error {
     match from.base {
-        Base::Record => Error::new(state::CARDINALITY_VIOLATION, "Operand should contain 1 column(s)"),
+        Base::Record => Error::new(state::OPERAND_COLUMNS, "Operand should contain 1 column(s)"),
         Base::Dynamic => crate::analyze::compare::untyped(),
         _ => Error::unsupported(format_args!(
             "this conversion from {} to {}",
@@ -128,6 +189,15 @@ impl Analyzer<'_> {
 
     /// Calls a function of `orion-sql-types` whose arguments have their types already.
     pub(crate) fn helper(&self, name: &str, arguments: &[Typed], result: Type) -> Typed {
+        if self.is_recent.is_some()
+            && (result.is_recent()
+                || functions::is_recent(
+                    name,
+                    &Vec::from_iter(arguments.iter().map(|argument| argument.ty)),
+                ))
+        {
+            self.note_recent();
+        }
         let types = arguments.iter().map(|argument| argument.ty).chain([result]);
         let mark = if self.strictness() == Strictness::Strict {
             " !"
@@ -147,15 +217,30 @@ impl Analyzer<'_> {
     }
 
     pub(crate) fn mysql_cast(&mut self, mut value: Typed, to: Type) -> Result<Typed> {
+        if to.class().is_number()
+            && let Some(number) = own_number(&value)?
+        {
+            value = number;
+        }
         let (from, class) = (value.ty, to.class());
         if from.base == Base::Record || !from.converts_to(class) {
             return Err(refusal(from, to));
+        }
+        // Earlier releases lack these conversions.
+        if (from.class().is_number() && class.is_temporal())
+            || (class.is_number() && from.class().is_temporal())
+            || (from.class() == Class::Binary && class < Class::Json)
+        {
+            self.note_recent();
         }
         let keeps_form = match class {
             _ if from.class() != class => from.class() == Class::Null,
             Class::Integer => from.traits.is_unsigned || !to.traits.is_unsigned,
             Class::Decimal => {
-                from.places() == to.places() && to == to.with_places(to.places()) && !has_average(&value)
+                from.places() == to.places()
+                    && to == to.with_places(to.places())
+                    && !has_average(&value)
+                    && value.origin != Origin::Branch
             }
             Class::Datetime | Class::Time => from.places() <= to.places(),
             _ => true,
@@ -212,12 +297,10 @@ impl Analyzer<'_> {
         if class == Class::Text {
             to = common_text([from].iter());
         }
-        let places = match value.value() {
-            Some(Value::Text(text)) if from.class() == Class::Text && class.is_temporal() => {
-                let fraction = text.split_once('.').map_or("", |it| it.1);
-                Some(fraction.bytes().take_while(u8::is_ascii_digit).count() as u32)
-            }
-            _ => from.places(),
+        let places = if class.is_temporal() {
+            Some(own_places(&value))
+        } else {
+            from.places()
         };
         self.mysql_convert(value, to.with_places(places))
     }
@@ -238,10 +321,41 @@ impl Analyzer<'_> {
         Ok(())
     }
 
+    /// Gives the decimal of a branch the places of its type, as all operations on it do.
+    pub(super) fn padded(&self, value: Typed) -> Typed {
+        match value.origin == Origin::Branch && value.ty.class() == Class::Decimal && !has_average(&value) {
+            true => self.helper("_my__cast", std::slice::from_ref(&value), value.ty),
+            false => value,
+        }
+    }
+
+    /// In a query, a function or a CAST that needs this class takes a text without digits for NULL.
+    pub(super) fn time_or_null(&self, value: Typed, class: Class) -> Typed {
+        let has_digit = matches!(value.value(), Some(Value::Text(text)) if text.contains(|letter: char| letter.is_ascii_digit()));
+        match class.is_temporal()
+            && value.ty.class() == Class::Text
+            && !has_digit
+            && self.strictness() == Strictness::Lenient
+        {
+            true => self.helper("_my__if_time", &[value], Class::Text.ty()),
+            false => value,
+        }
+    }
+
     /// Makes a value an integer, a decimal or a double.
     pub(crate) fn as_number(&mut self, value: Typed) -> Result<Typed> {
-        let class = Some(value.ty.class()).filter(|it| it.is_number());
-        self.as_class(value, class.unwrap_or(Class::Double))
+        if is_hexadecimal(value.ty)
+            && let Some(number) = own_number(&value)?
+        {
+            return Ok(number);
+        }
+        let class = match value.ty.class() {
+            class if class.is_number() => class,
+            class if class.is_temporal() && value.ty.places() == Some(0) => Class::Integer,
+            class if class.is_temporal() => Class::Decimal,
+            _ => Class::Double,
+        };
+        self.as_class(self.padded(value), class)
     }
 
     /// A negative value is an error, where MySQL has one too or a number that SQLite cannot hold.
@@ -281,6 +395,12 @@ impl Analyzer<'_> {
 
     /// Returns the SQL of what a column stores for a value.
     pub(crate) fn mysql_assign(&mut self, mut value: Typed, column: &Column) -> Result<Sql> {
+        if column.ty.class().is_number()
+            && column.ty.traits.name != Some(Name::Bit)
+            && let Some(number) = own_number(&value)?
+        {
+            value = number;
+        }
         let (from, to) = (value.ty, self.taking_zero(column.ty));
         let is_bits = from.class() == Class::Binary && to.traits.name == Some(Name::Bit);
         if from.base == Base::Record
@@ -304,7 +424,12 @@ impl Analyzer<'_> {
                 value = self.mysql_cast(value, Class::Text.ty())?;
             }
             let members = text_of(&serde_json::json!(column.extras.members).to_string());
-            return Ok(self.helper("_my__member", &[value, members, name], to).sql);
+            let function = if to.traits.name == Some(Name::Set) {
+                "_my__set"
+            } else {
+                "_my__member"
+            };
+            return Ok(self.helper(function, &[value, members, name], to).sql);
         }
         Ok(match value.value() {
             Some(constant) => literal(&mysql::assign(raw(constant), from, to, &column.name)?).sql(),

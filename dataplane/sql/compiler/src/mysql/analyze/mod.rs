@@ -4,10 +4,13 @@
 //! warning, is an error here.
 
 mod aggregate;
+mod bits;
 mod call;
 mod compare;
 mod convert;
 mod grouping;
+mod subquery;
+mod times;
 mod write;
 
 pub(crate) use convert::{common_type, share_collation};
@@ -18,13 +21,14 @@ use crate::analyze::Origin;
 use crate::analyze::expr::{not, repeatable, symbol_of};
 use crate::analyze::scope::only;
 use crate::analyze::{Analyzer, Field, Typed};
+use crate::dialect::Item;
 use crate::mysql::syntax;
 use crate::reader::{name_of, unsupported};
 use crate::tree::Node;
-use convert::cast_text;
+use convert::{as_integer, cast_text};
 use orion_sql_types::mysql::{Class, Name, Strictness};
-use orion_sql_types::{Base, Error, Result, Type, Value, text};
-use sqlparser::ast::SearchModifier;
+use orion_sql_types::{Base, Error, Result, Type, Value, state, text};
+
 use sqlparser::ast::{
     self, BinaryOperator, CastKind, CeilFloorKind, DataType, DateTimeField, Expr, InTarget, Select,
     SelectItem, TrimWhereField, UnaryOperator,
@@ -95,20 +99,30 @@ pub(crate) fn position_in(term: &Expr) -> Option<&str> {
 
 /// The type of a CAST, and the length to which it cuts a string.
 fn cast_type(data_type: &DataType) -> Result<(Type, Option<i64>)> {
-    let text = data_type.to_string().to_ascii_lowercase();
-    let mut words = text.split(['(', ',', ')']).map(str::trim);
-    let name = words.next().unwrap_or_default();
-    let numbers = Vec::from_iter(words.filter_map(|it| it.parse::<u32>().ok()));
-    let mut ty = match (name, &numbers[..]) {
-        ("signed" | "signed integer" | "unsigned" | "unsigned integer", []) => Class::Integer.ty(),
+    let text = data_type
+        .to_string()
+        .to_ascii_lowercase()
+        .replace("character set", "charset");
+    let numbers = Vec::from_iter(text.split(' ').filter_map(|word| word.parse::<u32>().ok()));
+    let name = Vec::from_iter(text.split(' ').filter(|word| word.parse::<u32>().is_err())).join(" ");
+    let length = numbers.first().map(|length| i64::from(*length));
+    let mut ty = match (name.as_str(), &numbers[..]) {
+        (
+            "signed" | "signed int" | "signed integer" | "unsigned" | "unsigned int" | "unsigned integer",
+            [],
+        ) => Class::Integer.ty(),
         ("decimal", []) => Class::Decimal.ty().with_precision(10, 0),
         ("decimal", &[digits @ 1..=65]) => Class::Decimal.ty().with_precision(digits, 0),
         ("decimal", &[digits @ 1..=65, scale @ ..=30]) if scale <= digits => {
             Class::Decimal.ty().with_precision(digits, scale)
         }
         ("double" | "double precision" | "real", []) => Class::Double.ty(),
-        ("char", [] | [_]) => return Ok((cast_text(), numbers.first().map(|it| (*it).into()))),
-        ("binary", []) => Class::Binary.ty(),
+        (
+            "char" | "nchar" | "char charset utf8" | "char charset utf8mb3" | "char charset utf8mb4",
+            [] | [_],
+        ) => return Ok((cast_text(), length)),
+        ("binary" | "char charset binary", []) => Class::Binary.ty(),
+        ("float", []) => Base::Float4.ty(),
         ("date", []) => Class::Date.ty(),
         ("datetime", [] | [..=6]) => Class::Datetime
             .ty()
@@ -117,14 +131,33 @@ fn cast_type(data_type: &DataType) -> Result<(Type, Option<i64>)> {
         ("json", []) => Class::Json.ty(),
         _ => return Err(unsupported("a cast to", data_type)),
     };
-    (ty.traits.is_unsigned, ty.traits.is_collated) = (name.starts_with("unsigned"), name == "binary");
+    (ty.traits.is_unsigned, ty.traits.is_collated) = (name.starts_with("unsigned"), name.ends_with("binary"));
     Ok((ty, None))
 }
 
 impl Analyzer<'_> {
     pub(crate) fn mysql_expr(&mut self, expr: &Expr) -> Result<Typed> {
+        let mut value = self.mysql_node(expr)?;
+        let has_own_collation = !value.ty.traits.is_coercible && !matches!(expr, Expr::Cast { .. });
+        value.ty.traits.is_caseless &= has_own_collation || !self.modes.heeds_case;
+        Ok(value)
+    }
+
+    fn mysql_node(&mut self, expr: &Expr) -> Result<Typed> {
         match expr {
+            Expr::Identifier(name)
+                if name.quote_style.is_none()
+                    && syntax::is_among(&name.value, "utc_date utc_time utc_timestamp") =>
+            {
+                self.mysql_call(&name_of(name), Vec::new())
+            }
             Expr::Identifier(name) => self.mysql_name(&name_of(name)),
+            _ if bits::is_bitwise(expr) => self.bits(expr).and_then(|bits| self.as_unsigned(bits)),
+            Expr::Subquery(query) => self.mysql_subquery(query),
+            Expr::Case { .. } => Ok(Typed {
+                origin: Origin::Branch,
+                ..self.any_expr(expr)?
+            }),
             Expr::Value(literal) => self.mysql_literal(&literal.value),
             Expr::Function(function) => self.mysql_function(function),
             Expr::UnaryOp { op, expr } => self.mysql_unary(op, expr),
@@ -135,8 +168,6 @@ impl Analyzer<'_> {
             | Expr::CompoundIdentifier(_)
             | Expr::Nested(_)
             | Expr::Tuple(_)
-            | Expr::Case { .. }
-            | Expr::Subquery(_)
             | Expr::Exists { .. }
             | Expr::Between { .. }
             | Expr::In {
@@ -211,15 +242,13 @@ impl Analyzer<'_> {
                 pattern,
                 ..
             } => Ok(not(self.mysql_call_with("_regexp", &[expr, pattern])?, *negated)),
-            Expr::MatchAgainst {
-                columns,
-                match_value,
-                opt_search_modifier,
-            } => self.mysql_match(columns, &match_value.value, opt_search_modifier.as_ref()),
+            Expr::MemberOf(test) => self.mysql_call_with("_member_of", &[&test.value, &test.array]),
             Expr::Collate { expr, collation } => {
                 let value = self.expr(expr)?;
-                let mut ty =
-                    super::define::collated(cast_text(), &collation.to_string().replace(['`', '\''], ""))?;
+                let mut ty = super::collations::collated(
+                    cast_text(),
+                    &collation.to_string().replace(['`', '\''], ""),
+                )?;
                 ty.traits.is_collated = true;
                 self.mysql_convert(value, ty)
             }
@@ -236,27 +265,13 @@ impl Analyzer<'_> {
                 expr,
                 data_type,
                 format: None,
-            }
-            | Expr::Convert {
-                expr,
-                data_type: Some(data_type),
-                charset: None,
-                ..
             } => {
                 let (value, (ty, length)) = (self.expr(expr)?, cast_type(data_type)?);
+                let value = self.time_or_null(value, ty.class());
                 let value = self.mysql_cast(value, ty)?;
                 length.map_or(Ok(value.clone()), |it| {
                     self.mysql_call("left", vec![value, integer(it)])
                 })
-            }
-            Expr::Convert {
-                expr,
-                data_type: None,
-                charset: Some(name),
-                ..
-            } if syntax::is_among(&name.to_string(), "utf8 utf8mb4") => {
-                let value = self.expr(expr)?;
-                self.mysql_cast(value, cast_text())
             }
             Expr::TypedString(typed) => {
                 let value = self.mysql_literal(&typed.value.value)?;
@@ -265,15 +280,6 @@ impl Analyzer<'_> {
                     DataType::Time(None, _) => self.as_class(value, Class::Time),
                     DataType::Timestamp(None, _) => self.as_class(value, Class::Datetime),
                     _ => Err(unsupported("the literal", expr)),
-                }
-            }
-            Expr::Extract { field, expr, .. } if syntax::is_among(&field.to_string(), call::UNITS) => {
-                match self.expr(expr)? {
-                    // MySQL would round it to seconds first.
-                    text if text.ty.class() == Class::Text && text.value().is_none() => {
-                        Err(Error::unsupported("EXTRACT from a string without a CAST"))
-                    }
-                    time => self.mysql_call(&field.to_string().to_ascii_lowercase(), vec![time]),
                 }
             }
             Expr::Ceil { expr, field } if *field == WHOLE => self.mysql_call_with("ceiling", &[expr]),
@@ -311,21 +317,13 @@ impl Analyzer<'_> {
     }
 
     /// MATCH … AGAINST, which needs a FULLTEXT index of exactly its columns.
-    fn mysql_match(
-        &mut self,
-        columns: &[ast::ObjectName],
-        query: &ast::Value,
-        modifier: Option<&SearchModifier>,
-    ) -> Result<Typed> {
+    fn mysql_match(&mut self, modifier: &str, query: &Expr, columns: &[&Expr]) -> Result<Typed> {
         let is_boolean = match modifier {
-            None | Some(SearchModifier::InNaturalLanguageMode) => false,
-            Some(SearchModifier::InBooleanMode) => true,
-            Some(other) => return Err(unsupported("a search", other)),
+            "" | "in natural language mode" => false,
+            "in boolean mode" => true,
+            other => return Err(unsupported("a search", &other)),
         };
-        let mut texts = columns
-            .iter()
-            .map(|name| self.column(&crate::reader::parts_of(name)))
-            .collect::<Result<Vec<_>>>()?;
+        let mut texts = self.exprs(columns.iter().copied())?;
         let has_index = |table: &crate::schema::Table, index: &crate::schema::Index| {
             let is_searched = |name: &String| {
                 texts.iter().any(|text| {
@@ -341,24 +339,26 @@ impl Analyzer<'_> {
                     .columns()
                     .is_some_and(|names| names.len() == texts.len() && names.iter().all(is_searched))
         };
-        if !self.schema.indexes.iter().any(|index| {
+        let Some(index) = self.schema.indexes.iter().find(|index| {
             self.schema
                 .get(&index.table)
                 .is_some_and(|table| has_index(table, index))
-        }) {
+        }) else {
             return Err(Error::new(
-                orion_sql_types::state::NO_FULLTEXT_INDEX,
+                state::NO_FULLTEXT_INDEX,
                 "Can't find FULLTEXT index matching the column list",
             ));
-        }
+        };
+        let has_pairs = index.options.parser == super::definitions::NGRAM;
         texts.insert(0, text_of(" "));
-        let (document, query) = (self.mysql_call("concat_ws", texts)?, self.mysql_literal(query)?);
+        let (document, query) = (self.mysql_call("concat_ws", texts)?, self.expr(query)?);
         let arguments = [
             document,
             self.as_class(query, Class::Text)?,
             Typed::constant(Value::Integer(is_boolean.into()), Base::Bool.ty()),
+            Typed::constant(Value::Integer(has_pairs.into()), Base::Bool.ty()),
         ];
-        self.note_recent();
+
         Ok(self.helper("_my__match", &arguments, Class::Double.ty()))
     }
 
@@ -369,9 +369,23 @@ impl Analyzer<'_> {
         let column = only(&scope.columns, name).ok().flatten();
         let is_having = scope.allows_aggregates && !scope.allows_windows;
         let is_hidden = column.is_some_and(|it| !is_having || scope.groups.contains(&it.value.sql));
-        match scope.items.iter().find(|it| it.is_named(name) && !is_hidden) {
-            Some(item) => repeatable(item.value.clone(), "HAVING or ORDER BY"),
-            None => self.column(&[name.to_owned()]),
+        match Vec::from_iter(
+            scope
+                .items
+                .iter()
+                .filter(|item| item.is_named(name) && !is_hidden),
+        )[..]
+        {
+            [first, .., last] if first.value.sql != last.value.sql => Err(Error::unsupported(format_args!(
+                "the name '{name}' of two items in this place"
+            ))),
+            [item, ..] => repeatable(item.value.clone(), "HAVING or ORDER BY"),
+            [] => match self.column(&[name.to_owned()]) {
+                Err(error) if error.state == state::UNDEFINED_COLUMN => {
+                    self.outer_item(name).unwrap_or(Err(error))
+                }
+                column => column,
+            },
         }
     }
 
@@ -379,9 +393,13 @@ impl Analyzer<'_> {
         match value {
             ast::Value::SingleQuotedString(text) => Ok(text_of(text)),
             ast::Value::Number(digits, _) => number(digits),
-            ast::Value::HexStringLiteral(digits) => {
-                let bytes = text::input(&format!("\\x{digits}"), Base::Bytea.ty(), self.zone)?;
-                Ok(Typed::constant(bytes, Class::Binary.ty()))
+            ast::Value::HexStringLiteral(digits) | ast::Value::DoubleQuotedByteStringLiteral(digits) => {
+                let mut ty = Class::Binary.ty();
+                ty.traits.is_coercible = matches!(value, ast::Value::HexStringLiteral(_));
+                Ok(Typed::constant(
+                    Value::Blob(text::unhex(digits).unwrap_or_default().into()),
+                    ty,
+                ))
             }
             ast::Value::SingleQuotedByteStringLiteral(digits) => {
                 let bits = i64::from_str_radix(&format!("0{digits}"), 2)
@@ -405,15 +423,22 @@ impl Analyzer<'_> {
             (UnaryOperator::Minus, Expr::Value(it)) if let ast::Value::Number(digits, _) = &it.value => {
                 number(&format!("-{digits}"))
             }
-            (UnaryOperator::Minus, _) => self.mysql_call_with("_negate", &[operand]),
+            (UnaryOperator::Minus, _) => {
+                let value = self.expr(operand)?;
+                let number = match value.ty.class().is_temporal() {
+                    true => self.as_class(value, Class::Double)?,
+                    false => self.as_number(value)?,
+                };
+                self.mysql_call("_negate", vec![number])
+            }
             _ => Err(unsupported("the prefix operator", operator)),
         }
     }
 
     fn mysql_binary(&mut self, operator: &str, left: Typed, right: Typed) -> Result<Typed> {
         match operator {
-            "=" | "<>" | "<" | "<=" | ">" | ">=" => self.compare(operator, left, right),
-            "<=>" => self.compare("IS", left, right),
+            "=" | "<>" | "<" | "<=" | ">" | ">=" => self.mysql_compare(operator, left, right),
+            "<=>" => self.mysql_compare("IS", left, right),
             "XOR" => {
                 let (left, right) = (self.mysql_truth(left)?, self.mysql_truth(right)?);
                 self.compare("<>", left, right)
@@ -421,11 +446,6 @@ impl Analyzer<'_> {
             "->" => self.mysql_call("json_extract", vec![left, right]),
             "->>" => self.mysql_call("_extract_text", vec![left, right]),
             "+" | "-" | "*" | "/" | "%" | "DIV" => self.mysql_arithmetic(operator, left, right),
-            "&" | "|" | "^" | "<<" | ">>" => {
-                let operands = vec![self.as_unsigned(left)?, self.as_unsigned(right)?];
-                let value = self.mysql_call(&format!("_{operator}"), operands)?;
-                self.as_unsigned(value)
-            }
             _ => Err(Error::unsupported(format_args!("the operator {operator}"))),
         }
     }
@@ -469,14 +489,31 @@ impl Analyzer<'_> {
         }
     }
 
-    /// Names the item of a result list with this index.
-    pub(crate) fn mysql_item(
-        &mut self,
-        index: usize,
-        expr: &Expr,
-        alias: Option<String>,
-        mut value: Typed,
-    ) -> Field {
+    /// Names an item of a result list.
+    pub(crate) fn mysql_item(&mut self, item: Item<'_>, mut value: Typed) -> Result<Field> {
+        let Item {
+            index,
+            expr,
+            alias,
+            has_no_tables,
+        } = item;
+        if value.ty.is(Base::Record) {
+            return Err(Error::new(
+                state::OPERAND_COLUMNS,
+                "Operand should contain 1 column(s)",
+            ));
+        }
+        // MySQL stores the values of a subquery, and so loses a condition's type and a branch's places.
+        if self.scopes.len() > 2 && !has_no_tables {
+            value = self.padded(value);
+            value.ty = if is_column(&value) {
+                value.ty
+            } else {
+                as_integer(value.ty)
+            };
+        }
+        let alias = alias.map(|alias| alias.trim_start().to_owned());
+        let has_alias = alias.is_some();
         let scope = self.scope();
         let is_name = matches!(bare(expr), Expr::Identifier(_) | Expr::CompoundIdentifier(_));
         let mut columns = scope.relations.iter().flat_map(|it| &it.columns);
@@ -500,12 +537,14 @@ impl Analyzer<'_> {
         if aggregate::has_average(&value) {
             value = self.helper("_my__scaled", std::slice::from_ref(&value), value.ty);
         }
-        Field {
+        let field = Field {
             name,
             value,
             ignores_case: true,
             table: table.unwrap_or_default(),
-        }
+        };
+        self.scope().named_items.extend(has_alias.then(|| field.clone()));
+        Ok(field)
     }
 }
 

@@ -8,7 +8,7 @@ use crate::analyze::query::with_clause;
 use crate::analyze::scope::{Relation, read_column};
 use crate::analyze::select::ordered;
 use crate::analyze::write::{check_once, check_settable, is_default, position};
-use crate::analyze::{Analyzer, Rows, Typed};
+use crate::analyze::{Analyzer, Field, Rows, Typed};
 use crate::mysql::definitions::keys;
 use crate::reader::{name_of, parts_of, unsupported};
 use crate::schema::{Column, Rule, Table};
@@ -16,7 +16,7 @@ use crate::sql::{quoted, string};
 use crate::tree::{list, required};
 use crate::{Counting, Effect, Number};
 use orion_sql_types::mysql::TALLY;
-use orion_sql_types::{Error, Result, Value, state};
+use orion_sql_types::{Error, Result, Type, Value, state};
 use sqlparser::ast::{
     self, Assignment, AssignmentTarget, Delete, Expr, FromTable, Insert, ObjectName, OnInsert, OrderByExpr,
     SetExpr, Statement, TableObject, TableWithJoins, Update, With,
@@ -28,7 +28,7 @@ pub(crate) const INSERTED: &str = "VALUES";
 /// The SQL of the value that a required column gets in place of a default.
 pub(crate) fn empty_value(column: &Column) -> Option<String> {
     match (column.ty.class(), column.extras.members.first()) {
-        (_, Some(member)) => Some(string(member)),
+        (_, Some(member)) if column.ty.mysql_name() == Name::Enum => Some(string(member)),
         (Class::Text, _) => Some(string("")),
         (Class::Time, _) => Some(string("00:00:00")),
         (Class::Date, _) => Some(string("0000-00-00")),
@@ -39,10 +39,45 @@ pub(crate) fn empty_value(column: &Column) -> Option<String> {
     }
 }
 
+/// Each item of a query, if it is a column under its own name.
+fn source_columns(query: &ast::Query, items: &[Field]) -> Vec<Option<Field>> {
+    let projection = query
+        .body
+        .as_select()
+        .map_or(&[][..], |select| &select.projection);
+    let is_alias = |name: &str| {
+        projection.iter().any(|item| matches!(item, ast::SelectItem::ExprWithAlias { alias, .. } if alias.value.eq_ignore_ascii_case(name)))
+    };
+    items
+        .iter()
+        .map(|item| (!item.table.is_empty() && !is_alias(&item.name)).then(|| item.clone()))
+        .collect()
+}
+
+/// Whether a column stores each value of a type as it is, or refuses it.
+fn holds_exactly(column: &Column, ty: Type) -> bool {
+    let adjusts = matches!(
+        column.ty.mysql_name(),
+        Name::Float | Name::Year | Name::Char | Name::Binary | Name::Enum | Name::Set
+    );
+    column.ty.class() == ty.class()
+        && column.ty.places() == ty.places()
+        && column.numbering.is_none()
+        && !adjusts
+}
+
 fn column_of(assignment: &Assignment) -> Result<&ObjectName> {
     match &assignment.target {
         AssignmentTarget::ColumnName(name) => Ok(name),
         AssignmentTarget::Tuple(_) => Err(unsupported("the assignment", assignment)),
+    }
+}
+
+/// The name of a table between DELETE FROM and USING.
+fn target_name(target: &TableWithJoins) -> String {
+    match &target.relation {
+        ast::TableFactor::Table { name, .. } => parts_of(name).pop().unwrap_or_default(),
+        other => other.to_string(),
     }
 }
 
@@ -107,6 +142,7 @@ impl<'a> Analyzer<'a> {
             other => return Err(unsupported("the statement", other)),
         };
         self.plan.tag = tag;
+        self.note_cascades();
         let sql = format!("{}{sql}", with_clause(&self.all_shared(with)));
         Ok(match self.plan.counting {
             // Nobody asks what the statement of a trigger has changed, and the count of the outer one must go on.
@@ -118,11 +154,26 @@ impl<'a> Analyzer<'a> {
         })
     }
 
+    fn note_cascades(&mut self) {
+        let (mut all, mut done) = (self.plan.written_tables.clone(), 0);
+        while let Some(parent) = all
+            .get(done)
+            .filter(|_| !self.schema.own_triggers.is_empty())
+            .cloned()
+        {
+            for (child, _) in self.schema.references_to(&parent) {
+                all.extend((!all.contains(&child.name)).then(|| child.name.clone()));
+            }
+            done += 1;
+        }
+        self.plan.cascaded_tables = all.split_off(self.plan.written_tables.len());
+    }
+
     /// The SQL for a required column that has no default and gets no value.
     pub(crate) fn mysql_implicit_default(&self, column: &Column) -> Result<Sql> {
         let message = format_args!("Field '{}' doesn't have a default value", column.name);
         let empty =
-            empty_value(column).filter(|_| self.modes.is_lenient || !column.extras.members.is_empty());
+            empty_value(column).filter(|_| self.modes.is_lenient || column.ty.mysql_name() == Name::Enum);
         empty
             .map(|value| value.sql())
             .ok_or_else(|| Error::new(state::NO_DEFAULT, message))
@@ -151,6 +202,7 @@ impl<'a> Analyzer<'a> {
             return Err(unsupported("the statement", insert));
         };
         let table = self.target(name)?;
+        self.plan.written_tables.push(table.name.clone());
         let names = insert
             .columns
             .iter()
@@ -174,6 +226,7 @@ impl<'a> Analyzer<'a> {
                 )),
             };
         let assigned = Vec::from_iter(insert.assignments.iter().map(|it| it.value.clone()));
+        let mut selected = Vec::new();
         let (source, is_single) = match insert.source.as_deref() {
             None => (
                 self.inserted_values(table, &mut positions, &[&assigned], true)?,
@@ -199,11 +252,17 @@ impl<'a> Analyzer<'a> {
             Some(query) => {
                 let rows = self.query(query)?;
                 check_count(rows.items.len(), 1)?;
+                selected = source_columns(query, &rows.items);
                 (self.inserted_rows(table, &mut positions, rows, true)?, false)
             }
         };
         let is_uniform = self.plan.numbers.windows(2).all(|pair| pair[0] == pair[1]);
-        let conflict = self.mysql_conflict(insert, table, &parts_of(name).pop().unwrap_or_default())?;
+        let conflict = self.mysql_conflict(
+            insert,
+            table,
+            &parts_of(name).pop().unwrap_or_default(),
+            &Vec::from_iter(positions.iter().copied().zip(selected)),
+        )?;
 
         // Otherwise the last rowid tells the first generated number.
         let is_told =
@@ -226,7 +285,14 @@ impl<'a> Analyzer<'a> {
         ))
     }
 
-    fn mysql_conflict(&mut self, insert: &Insert, table: &Table, name: &str) -> Result<Sql> {
+    /// `selected` has the position of each column that a query fills, with the column that the query reads for it.
+    fn mysql_conflict(
+        &mut self,
+        insert: &Insert,
+        table: &Table,
+        name: &str,
+        selected: &[(usize, Option<Field>)],
+    ) -> Result<Sql> {
         let prefix = format!("{}.", quoted(&table.name));
         let changes = match &insert.on {
             None if insert.replace_into => {
@@ -275,7 +341,31 @@ impl<'a> Analyzer<'a> {
                         ..inserted.clone()
                     });
                 }
-                self.mysql_changes(table, name, &prefix, assignments)?
+                for (position, source) in selected {
+                    let new = &inserted.columns[*position].value;
+                    if let Some(source) = source
+                        .as_ref()
+                        .filter(|source| holds_exactly(&table.columns[*position], source.value.ty))
+                    {
+                        let value = Typed {
+                            ty: source.value.ty,
+                            ..new.clone()
+                        };
+                        self.enter_source(Field {
+                            value,
+                            ..source.clone()
+                        });
+                    }
+                }
+                match self.mysql_changes(table, name, &prefix, assignments) {
+                    Err(error) if error.state == state::UNDEFINED_COLUMN && !selected.is_empty() => {
+                        return Err(Error::unsupported(format_args!(
+                            "{}, and reading other columns of the query than those that it inserts unchanged",
+                            error.message
+                        )));
+                    }
+                    changes => changes?,
+                }
             }
             Some(other) => return Err(unsupported("the clause", other)),
         };
@@ -285,6 +375,23 @@ impl<'a> Analyzer<'a> {
             "",
             targets.map(|target| sql!(" ON CONFLICT{} DO UPDATE SET {}", target, changes)),
         ))
+    }
+
+    /// Lets an upsert read a column of its query.
+    fn enter_source(&mut self, column: Field) {
+        let (scope, name) = (self.scope(), column.table.to_ascii_lowercase());
+        if !scope.columns.iter().any(|own| own.is_named(&column.name)) {
+            scope.columns.push(column.clone());
+        }
+        match scope.relations.iter_mut().find(|relation| relation.name == name) {
+            Some(relation) if relation.columns.iter().any(|own| own.is_named(&column.name)) => {}
+            Some(relation) => relation.columns.push(column),
+            None => scope.relations.push(Relation {
+                name,
+                columns: vec![column],
+                ..Relation::default()
+            }),
+        }
     }
 
     /// The targets of an upsert, in the order in which SQLite must test them. If the new row conflicts with
@@ -331,7 +438,14 @@ impl<'a> Analyzer<'a> {
         let mut values = Vec::new();
         for assignment in assignments {
             let target = column_of(assignment)?;
-            if parts_of(target).iter().nth_back(1).is_some_and(|it| it != name) {
+            let is_of_other = match &parts_of(target)[..] {
+                [.., qualifier, _] => qualifier != name,
+                path => path.iter().any(|own| {
+                    table.position(own).is_none()
+                        && self.scope().columns.iter().any(|column| column.is_named(own))
+                }),
+            };
+            if is_of_other {
                 return Err(Error::unsupported("an assignment to a column of another table"));
             }
             let position = position_of(table, target)?;
@@ -395,9 +509,13 @@ impl<'a> Analyzer<'a> {
 
     fn mysql_update(&mut self, update: &Update) -> Result<Sql> {
         self.plan.counting = Counting::Update;
-        if update.table.joins.is_empty() && update.limit.is_none() {
+        if matches!(update.table.relation, ast::TableFactor::Table { .. })
+            && update.table.joins.is_empty()
+            && update.limit.is_none()
+        {
             let (table, name) = self.named_target(&update.table)?;
             self.enter_target(table, &name)?;
+            self.plan.written_tables.push(table.name.clone());
             self.write_order(&update.order_by)?;
             let (filter, target) = (self.filter(update.selection.as_ref())?, quoted(&table.name));
             let changes = self
@@ -457,10 +575,7 @@ impl<'a> Analyzer<'a> {
         let (FromTable::WithFromKeyword(from) | FromTable::WithoutKeyword(from)) = &delete.from;
         let (names, from) = match &delete.using {
             Some(using) => (
-                Vec::from_iter(
-                    from.iter()
-                        .map(|target| target.to_string().trim_matches('`').to_ascii_lowercase()),
-                ),
+                Vec::from_iter(from.iter().map(|target| target_name(target))),
                 using,
             ),
             None => (
@@ -497,6 +612,8 @@ impl<'a> Analyzer<'a> {
             tables.push(table);
             rowids.push(format!("{prefix}_rowid_"));
         }
+        self.plan.written_tables.clone_from(&tables);
+        self.note_cascades();
         let with = with_clause(&self.all_shared(with.to_vec()));
         let rows = self.keep(sql!("{}SELECT json_array({}){}", with, list(rowids), rest))?;
         (self.plan.tag, self.plan.counting) = ("DELETE", Counting::Steps);
@@ -515,6 +632,7 @@ impl<'a> Analyzer<'a> {
             ([], [only], None) if delete.limit.is_none() => {
                 let (table, name) = self.named_target(only)?;
                 self.enter_target(table, &name)?;
+                self.plan.written_tables.push(table.name.clone());
                 self.write_order(&delete.order_by)?;
                 return Ok(sql!(
                     "DELETE FROM {}{}",
@@ -531,7 +649,7 @@ impl<'a> Analyzer<'a> {
                     .unwrap_or_default(),
                 from,
             ),
-            ([], [only], Some(using)) => (only.to_string().trim_matches('`').to_ascii_lowercase(), using),
+            ([], [only], Some(using)) => (target_name(only), using),
             _ => return Err(unsupported("the statement", delete)),
         };
         let selection = Selection {
@@ -584,6 +702,7 @@ impl<'a> Analyzer<'a> {
         if let Some(limit) = selection.limit {
             rest += &sql!(" LIMIT {}", self.count(limit, "LIMIT", "-1")?);
         }
+        self.plan.written_tables.push(table.name.clone());
         Ok((table, name, prefix, rest))
     }
 }

@@ -9,9 +9,10 @@ use super::{Options, TAG, option};
 use crate::Effect;
 use crate::define::columns::require;
 use crate::define::{Change, Draft};
+use crate::mysql::collations::BYTES;
 use crate::mysql::definitions::key_name;
 use crate::reader::{self, Reader, syntax};
-use crate::schema::{Clause, Column, Rule, no_column};
+use crate::schema::{Clause, Column, Rule, Table, no_column};
 use orion_sql_types::mysql::{Class, Name};
 use orion_sql_types::{Error, Result};
 use sqlparser::ast::{Expr, Ident};
@@ -42,6 +43,23 @@ fn place(reader: &mut Reader, draft: &mut Draft, at: usize) -> Result<()> {
         position(draft, &reader.name()?)? + 1
     };
     draft.table.columns.insert(at, column);
+    Ok(())
+}
+
+/// Gives each column of text the collation of its table.
+fn convert_columns(table: &mut Table) -> Result<()> {
+    for column in table
+        .columns
+        .iter_mut()
+        .filter(|column| column.ty.class() == Class::Text)
+    {
+        if column.ty.traits.is_caseless != table.extras.is_caseless || table.extras.collation == BYTES {
+            return Err(Error::unsupported(
+                "CONVERT TO that changes how a column compares (use MODIFY)",
+            ));
+        }
+        column.extras.collation.clone_from(&table.extras.collation);
+    }
     Ok(())
 }
 
@@ -86,8 +104,12 @@ impl Change<'_> {
 
     fn mysql_action(&mut self, reader: &mut Reader, mut draft: Draft, renames: &mut Renames) -> Result<()> {
         let mut options = Options::default();
+        let converts = reader.take("CONVERT TO");
         if option(reader, &mut draft.table.extras, &mut options)? {
             while option(reader, &mut draft.table.extras, &mut options)? {}
+            if converts {
+                convert_columns(&mut draft.table)?;
+            }
             let table = draft.table.clone();
             self.redefine(draft)?;
             if options.first_number.is_some() && table.has_sequence() {
@@ -108,6 +130,10 @@ impl Change<'_> {
         reader.take("COLUMN");
         let table = draft.table.clone();
         match verb {
+            "ADD" if reader.take("(") => {
+                reader.list(&mut |reader| self.mysql_add_column(reader, self.draft_of(&table.name)?))?;
+                reader.expect(")")
+            }
             "ADD" => self.mysql_add_column(reader, draft),
             "MODIFY" => self.mysql_modify(reader, draft, None, renames),
             "CHANGE" => {
@@ -294,7 +320,10 @@ impl Change<'_> {
     }
 
     pub(crate) fn mysql_rename_to(&mut self, reader: &mut Reader) -> Result<()> {
-        let old = self.draft(self.schema.table(&reader.path()?)?)?.table.name;
+        let old = match self.schema.table(&reader.path()?)? {
+            view if view.view.is_some() => return Err(Error::unsupported("a new name for a view")),
+            table => self.draft(table)?.table.name,
+        };
         reader.expect("TO")?;
         self.mysql_rename(&old, self.schema.name_of(&reader.path()?)?)
     }

@@ -3,7 +3,7 @@
 use super::keys::Key;
 use crate::define::columns::{check_numbered, require};
 use crate::define::{Change, Draft};
-use crate::mysql::definitions;
+use crate::mysql::collations::{self, BYTES, collated};
 use crate::mysql::definitions::clock;
 use crate::mysql::string;
 use crate::mysql::syntax::is_among;
@@ -15,34 +15,16 @@ use orion_sql_types::mysql::{self, COLLATION, Class, Name};
 use orion_sql_types::{Base, Error, Result, Type, Value, raw, state, text};
 use sqlparser::ast::Expr;
 
-/// These hold a part of Unicode, and a column holds all of it in their place.
-const CHARACTER_SETS: &str = "utf8mb4 utf8mb3 utf8 latin1 ascii";
-
-/// The ends of the collations that ignore case and follow no language. All of them stand for
-/// `utf8mb4_0900_ai_ci`.
-const CASELESS: &str = "0900_ai_ci general_ci unicode_ci unicode_520_ci uca1400_ai_ci";
-
 #[rustfmt::skip]
-const ALIASES: [(&str, &str); 12] = [
+const ALIASES: [(&str, &str); 28] = [
+    ("NATIONAL CHAR VARYING", "varchar"), ("NATIONAL VARCHAR", "varchar"), ("NATIONAL CHAR", "char"), ("NCHAR VARCHAR", "varchar"),
+    ("CHAR VARYING", "varchar"), ("LONG VARBINARY", "mediumblob"), ("LONG VARCHAR", "mediumtext"), ("LONG", "mediumtext"),
+    ("INT1", "tinyint"), ("INT2", "smallint"), ("INT3", "mediumint"), ("INT4", "int"), ("INT8", "bigint"),
+    ("FLOAT4", "float"), ("FLOAT8", "double"), ("FIXED", "decimal"),
     ("DOUBLE PRECISION", "double"), ("CHARACTER VARYING", "varchar"), ("INTEGER", "int"), ("NUMERIC", "decimal"),
     ("DEC", "decimal"), ("REAL", "double"), ("CHARACTER", "char"), ("NCHAR", "char"), ("NVARCHAR", "varchar"),
     ("BOOL", "bool"), ("BOOLEAN", "bool"), ("SERIAL", "serial"),
 ];
-
-/// The character set, and the collation, that make a text a binary string.
-pub(crate) const BYTES: &str = "binary";
-
-/// The collation that a definition names, as the catalog shows it again. It is empty for Orion's own two.
-pub(crate) fn declared_collation(name: &str) -> String {
-    let name = name.to_ascii_lowercase().replace("utf8_", "utf8mb3_");
-    match name.as_str() {
-        "utf8mb4" | definitions::CASELESS | definitions::BINARY => String::new(),
-        "utf8" | "utf8mb3" => "utf8mb3_general_ci".to_owned(),
-        "latin1" => "latin1_swedish_ci".to_owned(),
-        "ascii" => "ascii_general_ci".to_owned(),
-        _ => name,
-    }
-}
 
 /// Reads the type of a variable.
 pub(crate) fn read_type(reader: &mut Reader) -> Result<Type> {
@@ -55,23 +37,6 @@ pub(crate) fn read_type(reader: &mut Reader) -> Result<Type> {
     } else {
         definition.ty
     })
-}
-
-pub(crate) fn check_character_set(name: &str) -> Result<()> {
-    ((is_among(name, CHARACTER_SETS) || is_among(name, BYTES)).then_some(()))
-        .ok_or_else(|| Error::unsupported(format_args!("the character set {name}")))
-}
-
-/// A text with the collation of this name.
-pub(crate) fn collated(mut ty: Type, name: &str) -> Result<Type> {
-    let (set, rest) = name.split_once('_').unwrap_or_default();
-    ty.traits.is_caseless = is_among(rest, CASELESS) || is_among(name, "latin1_swedish_ci");
-    match is_among(set, CHARACTER_SETS)
-        && (ty.traits.is_caseless || is_among(rest, "bin 0900_bin general_cs 0900_as_cs"))
-    {
-        true => Ok(ty),
-        false => Err(Error::unsupported(format_args!("the collation {name}"))),
-    }
 }
 
 /// A column with the clauses that its type needs.
@@ -149,7 +114,7 @@ impl Definition {
             "serial" => (Name::BigInt, Vec::new()),
             word => (Name::parse(word).ok_or_else(refusal)?, Vec::new()),
         };
-        for argument in arguments.iter().filter(|_| name != Name::Enum) {
+        for argument in arguments.iter().filter(|_| !name.has_members()) {
             numbers.push(argument.parse::<u32>().map_err(|_| refusal())?);
         }
         let with_width = |width: u32| {
@@ -159,6 +124,14 @@ impl Definition {
         };
         self.ty = match (name, &numbers[..]) {
             (Name::Enum, _) if !arguments.is_empty() => name.ty(),
+            (Name::Set, _)
+                if (1..64).contains(&arguments.len())
+                    && !arguments
+                        .iter()
+                        .any(|member| member.is_empty() || member.contains(',')) =>
+            {
+                name.ty()
+            }
             (Name::TinyInt, [1]) | (Name::Char | Name::Binary | Name::Bit, []) => with_width(1),
             (Name::Char | Name::Binary, &[width @ ..=255]) | (Name::Bit, &[width @ 1..=64]) => {
                 with_width(width)
@@ -186,7 +159,7 @@ impl Definition {
             (Name::Datetime | Name::Timestamp | Name::Time, [] | [..=6]) => {
                 name.ty().with_places(numbers.pop().or(Some(0)))
             }
-            (Name::Enum | Name::Varchar | Name::Varbinary, _) => return Err(refusal()),
+            (Name::Set | Name::Enum | Name::Varchar | Name::Varbinary, _) => return Err(refusal()),
             (_, []) | (Name::Float, [..=24]) => name.ty(),
             (_, [_]) if name <= Name::Year => name.ty(),
             _ => return Err(refusal()),
@@ -194,7 +167,14 @@ impl Definition {
         let sign = reader.take_any(&["UNSIGNED", "SIGNED"]);
         self.ty.traits.is_unsigned =
             sign == Some("UNSIGNED") || self.is_numbered || matches!(name, Name::Year | Name::Bit);
-        if name == Name::Enum {
+        if name == Name::TinyInt && self.ty.traits.is_unsigned {
+            self.ty.traits.width = 0;
+        }
+        if alias.is_some_and(|(words, _)| words.starts_with('N') && words.contains("CHAR")) {
+            (self.extras.collation, self.has_collation) = (collations::declared_by_set("utf8mb3")?, true);
+            self.ty.traits.is_caseless = true;
+        }
+        if name.has_members() {
             self.extras.members = arguments
                 .iter()
                 .map(|it| it.trim_end_matches(' ').to_owned())
@@ -227,30 +207,26 @@ impl Definition {
             }
             Some("COMMENT") => self.extras.comment = reader.constant()?,
             Some("CHARACTER SET" | "CHARSET") => {
-                let name = reader.constant()?;
-                check_character_set(&name)?;
-                self.extras.collation = declared_collation(&name);
+                self.extras.collation = collations::declared_by_set(&reader.constant()?)?;
                 self.ty.traits.is_caseless |= !std::mem::replace(&mut self.has_collation, true);
             }
             Some("COLLATE") => {
                 let name = reader.constant()?;
-                (self.extras.collation, self.has_collation) = (declared_collation(&name), true);
+                (self.extras.collation, self.has_collation) = (collations::declared(&name), true);
                 if self.extras.collation != BYTES {
                     self.ty = collated(self.ty, &name)?;
                 }
             }
             Some("BINARY") => {
-                (
-                    self.ty.traits.is_caseless,
-                    self.has_collation,
-                    self.extras.collation,
-                ) = (false, true, "utf8mb4_bin".to_owned())
+                let set = Some(collations::set_of(&self.extras.collation)).filter(|set| !set.is_empty());
+                self.extras.collation = format!("{}_bin", set.unwrap_or("utf8mb4"));
+                (self.ty.traits.is_caseless, self.has_collation) = (false, true);
             }
             Some("GENERATED ALWAYS AS" | "AS") => {
                 reader.expect("(")?;
                 self.generated = Some(reader.spelled(Reader::expr)?);
                 reader.expect(")")?;
-                reader.take_any(&["VIRTUAL", "STORED"]);
+                self.extras.is_virtual = reader.take_any(&["VIRTUAL", "STORED"]) != Some("STORED");
             }
             Some(_) => {}
         }
@@ -333,6 +309,14 @@ impl Change<'_> {
             .map(|it| mysql::assign(raw(it), value.ty, analyzer.taking_zero(ty), &column.name));
         let source = match stored.transpose()? {
             Some(Value::Null) => return Ok(None),
+            Some(Value::Text(text)) if ty.mysql_name() == Name::Set => {
+                let is_chosen = |member: &&String| {
+                    text.split(',').any(|own| {
+                        own == *member || (ty.traits.is_caseless && own.eq_ignore_ascii_case(member))
+                    })
+                };
+                string(&Vec::from_iter(column.extras.members.iter().filter(is_chosen).cloned()).join(","))
+            }
             Some(Value::Integer(bits)) if ty.mysql_name() == Name::Bit => format!("b'{bits:b}'"),
             Some(Value::Blob(bytes)) => format!("x'{}'", text::hex(&bytes)),
             Some(mut stored) => {

@@ -5,7 +5,7 @@
 
 use crate::define::constraints::{Constraint, Kind, add_reference, spelled};
 use crate::define::{Change, Draft};
-use crate::mysql::definitions::FULLTEXT;
+use crate::mysql::definitions::{FULLTEXT, NGRAM};
 use crate::mysql::definitions::{key_name, keys};
 use crate::reader::Reader;
 use crate::schema::Options;
@@ -22,7 +22,7 @@ pub(crate) struct Key {
     name: Option<String>,
     parts: Vec<KeyPart>,
     rule: Rule,
-    comment: String,
+    options: Options,
 }
 
 struct KeyPart {
@@ -71,17 +71,23 @@ impl KeyPart {
     }
 }
 
-/// Reads the options of an index, and returns its comment.
-fn options(reader: &mut Reader) -> Result<String> {
-    let mut comment = String::new();
-    while let Some(option) = reader.take_any(&["USING", "COMMENT", "KEY_BLOCK_SIZE =", "VISIBLE"]) {
+/// Reads the options of an index, and returns its comment and its parser.
+fn options(reader: &mut Reader) -> Result<Options> {
+    let mut options = Options::default();
+    while let Some(option) =
+        reader.take_any(&["USING", "COMMENT", "KEY_BLOCK_SIZE =", "VISIBLE", "WITH PARSER"])
+    {
         match option {
-            "COMMENT" => comment = reader.constant()?,
+            "COMMENT" => options.remark = reader.constant()?,
+            "WITH PARSER" => match reader.name()?.to_ascii_lowercase() {
+                name if name == NGRAM => options.parser = name,
+                name => return Err(Error::unsupported(format_args!("the parser '{name}'"))),
+            },
             "VISIBLE" => {}
             _ => reader.skip()?,
         }
     }
-    Ok(comment)
+    Ok(options)
 }
 
 fn parts(reader: &mut Reader) -> Result<Vec<KeyPart>> {
@@ -112,7 +118,7 @@ impl Key {
             name: None,
             parts: vec![KeyPart::of(column)],
             rule: Rule::Unique,
-            comment: String::new(),
+            options: Options::default(),
         }
     }
 
@@ -150,10 +156,10 @@ impl Key {
                 parts(reader)?
             }
         };
-        let comment = if column.is_none() {
+        let options = if column.is_none() {
             options(reader)?
         } else {
-            String::new()
+            Options::default()
         };
         let rule = match word {
             _ if word.starts_with("FULLTEXT") => Rule::Fulltext,
@@ -184,7 +190,7 @@ impl Key {
             name,
             parts,
             rule,
-            comment,
+            options,
         })
     }
 
@@ -280,6 +286,11 @@ impl Change<'_> {
             }
             Rule::Foreign(path, referenced, actions) => {
                 let (name, parent) = (numbered("ibfk"), self.schema.name_of(path)?);
+                if draft.table.is_temporary
+                    || self.schema.get(&parent).is_some_and(|table| table.is_temporary)
+                {
+                    return Err(Error::unsupported("a foreign key from or to a temporary table"));
+                }
                 let primary = self
                     .primary_of(draft)
                     .is_some_and(|it| it.1.starts_with(&columns));
@@ -354,10 +365,15 @@ impl Change<'_> {
         );
         let mut options = Options {
             method: if is_empty { FULLTEXT } else { "" }.to_owned(),
-            remark: key.comment.clone(),
             is_empty,
-            ..Options::default()
+            ..key.options.clone()
         };
+        if !is_empty && !options.parser.is_empty() {
+            return Err(Error::new(
+                state::SYNTAX_ERROR,
+                "only a FULLTEXT index has a parser",
+            ));
+        }
         let part = |(position, (column, part)): (usize, (&String, &KeyPart))| {
             let (mut own, ty) = (
                 Part::of_column(column),
@@ -409,7 +425,7 @@ impl Change<'_> {
                 _ => Rule::Fulltext,
             },
         );
-        let comment = options(reader)?;
+        let options = options(reader)?;
         while reader
             .take_any(&["ALGORITHM =", "ALGORITHM", "LOCK =", "LOCK"])
             .is_some()
@@ -422,7 +438,7 @@ impl Change<'_> {
                 name,
                 parts,
                 rule,
-                comment,
+                options,
             },
             "",
         )?;

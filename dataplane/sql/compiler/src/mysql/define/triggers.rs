@@ -1,7 +1,10 @@
 //! CREATE and DROP TRIGGER.
 
 use crate::define::Change;
+use crate::mysql::lexer::Lexer;
+use crate::mysql::syntax::is_among;
 use crate::reader::Reader;
+use crate::schema::Table;
 use crate::schema::definitions::{Action, Trigger};
 use orion_sql_types::{Error, Result, state};
 
@@ -20,15 +23,18 @@ impl Change<'_> {
             reader.take("IF NOT EXISTS"),
             self.schema.name_of(&reader.path()?)?,
         );
-        let is_before = reader
+        let timing = reader
             .take_any(&["BEFORE", "AFTER"])
-            .ok_or_else(|| reader.unexpected())?
-            == "BEFORE";
+            .ok_or_else(|| reader.unexpected())?;
         let event = reader
             .take_any(&["INSERT", "UPDATE", "DELETE"])
             .ok_or_else(|| reader.unexpected())?;
         reader.expect("ON")?;
-        let table = self.mysql_draft(&reader.path()?)?.table.name;
+        let draft = self.mysql_draft(&reader.path()?)?;
+        if draft.table.is_temporary {
+            return Err(Error::unsupported("a trigger on a temporary table"));
+        }
+        let table = draft.table.name.clone();
         reader.expect("FOR EACH ROW")?;
         let place = match reader.take_any(&["FOLLOWS", "PRECEDES"]) {
             Some(side) => {
@@ -45,7 +51,9 @@ impl Change<'_> {
             ignores_references: false,
             ..self.modes
         };
-        let action = Action::Mysql(reader.remainder(), modes);
+        let body = reader.remainder();
+        check_rows(&body, &draft.table, event, timing)?;
+        let action = Action::Mysql(body, modes);
         if self.mysql_trigger(&name).is_some() {
             return self.excuse(
                 is_optional,
@@ -61,7 +69,7 @@ impl Change<'_> {
         self.add_trigger(Trigger {
             name,
             table,
-            is_before,
+            is_before: timing == "BEFORE",
             is_for_row: true,
             events: vec![event.to_owned()],
             action,
@@ -82,4 +90,34 @@ impl Change<'_> {
 
 fn missing() -> Error {
     Error::new(state::NO_TRIGGER, "Trigger does not exist")
+}
+
+/// Checks the uses of OLD and NEW, as MySQL does when it creates a trigger.
+fn check_rows(body: &str, table: &Table, event: &str, timing: &str) -> Result<()> {
+    let words = Vec::from_iter(Lexer::new(body.as_bytes()).map(|(_, at)| &body[at]));
+    for [previous, row, dot, column] in words.array_windows() {
+        if *dot != "." || *previous == "." || !is_among(row, "OLD NEW") {
+            continue;
+        }
+        let row = row.to_ascii_uppercase();
+        if matches!((row.as_str(), event), ("OLD", "INSERT") | ("NEW", "DELETE")) {
+            return Err(Error::new(
+                state::NO_SUCH_ROW,
+                format_args!("There is no {row} row in on {event} trigger"),
+            ));
+        }
+        if is_among(previous, "SET") && (row == "OLD" || timing == "AFTER") {
+            return Err(Error::new(
+                state::ROW_IS_FIXED,
+                format_args!("Updating of {row} row is not allowed in this trigger"),
+            ));
+        }
+        if *column != "*" && table.position(column.trim_matches('`')).is_none() {
+            return Err(Error::new(
+                state::UNDEFINED_COLUMN,
+                format_args!("Unknown column '{column}' in '{row}'"),
+            ));
+        }
+    }
+    Ok(())
 }

@@ -1,11 +1,12 @@
-//! MySQL's functions of JSON. A path names one value: it has no wildcards and no ranges.
+//! MySQL's functions of JSON.
 
+use super::paths::{Place, Step, bad_path, find, find_all, names_one, path, pattern};
 use crate::functions::{Call, Function, lax, strict};
 use crate::json::{self, Json, Kind, normalized};
 use crate::mysql::json::{of_value, parse};
 use crate::mysql::{Class, format};
 use crate::raw::IntoValue;
-use crate::{Error, Result, Value, state};
+use crate::{Error, Result, Value};
 use std::borrow::Cow;
 
 pub(in crate::functions) static FUNCTIONS: &[Function] = &[
@@ -27,7 +28,12 @@ pub(in crate::functions) static FUNCTIONS: &[Function] = &[
         (rank(left).cmp(&rank(right)).then_with(|| left.compare(right)) as i64).into_value()
     }),
     strict("_my_json_extract json text -> json", |call| {
-        find(call.json(0)?, &path(call.text(1)?)?).into_value()
+        let steps = pattern(call.text(1)?)?;
+        match &find_all(call.json(0)?, &steps)[..] {
+            [] => Ok(Value::Null),
+            [only] if names_one(&steps) => only.into_value(),
+            all => crate::text::enclosed("[", all.iter().map(|json| Ok(json.text())), ", ", "]").into_value(),
+        }
     }),
     strict("_my_json_unquote json -> text", |call| match call.json(0)? {
         string if string.kind() == Kind::String => string.unquoted().into_value(),
@@ -92,84 +98,50 @@ pub(in crate::functions) static FUNCTIONS: &[Function] = &[
         let members = (0..call.arguments.len()).step_by(2).map(member);
         normalized(&json::object_of(members.collect::<Result<Vec<_>>>()?)).into_value()
     }),
-    lax("_my_json_set json text any ... -> json", set),
+    lax("_my_json_set json text any ... -> json", |call| {
+        put(call, Put::Set)
+    }),
     strict("_my_json_remove json text -> json", |call| {
-        let (json, mut steps) = (call.json(0)?, path(call.text(1)?)?);
-        let last = steps.pop().ok_or_else(|| bad_path("$"))?;
-        match (find(json, &steps), last) {
-            (Some(object), Step::Key(name)) if object.kind() == Kind::Object => {
-                let kept = object.written_members().filter(|(key, _)| !key.is_string(&name));
-                json.replacing(object, &json::object_of(kept)).into_value()
-            }
-            (Some(array), Step::Index(at)) if array.items().nth(at).is_some() => {
-                json.replacing(array, &json::without_item(array, at)).into_value()
-            }
-            _ => json.into_value(),
-        }
+        removed(call.json(0)?, call.text(1)?).into_value()
     }),
 ];
 
-enum Step {
-    Key(String),
-    Index(usize),
+/// Which of JSON_SET's two effects a function has.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Put {
+    Set,
+    Insert,
+    Replace,
 }
 
-fn value(call: &Call<'_>, index: usize) -> Result<String> {
+pub(super) fn removed(json: Json<'_>, text: &str) -> Result<String> {
+    let mut steps = path(text)?;
+    let last = steps.pop().ok_or_else(|| bad_path("$"))?;
+    match (find(json, &steps), last) {
+        (Some(object), Step::Key(name)) if object.kind() == Kind::Object => {
+            let kept = object.written_members().filter(|(key, _)| !key.is_string(&name));
+            json.replacing(object, &json::object_of(kept))
+        }
+        (Some(array), Step::Index(place))
+            if let Some(at) = place
+                .index_in(array)
+                .filter(|at| array.items().nth(*at).is_some()) =>
+        {
+            json.replacing(array, &json::without_item(array, at))
+        }
+        _ => Ok(json.text().to_owned()),
+    }
+}
+
+pub(super) fn value(call: &Call<'_>, index: usize) -> Result<String> {
     of_value(call.arguments[index], call.types[index])
 }
 
-fn bad_path(text: &str) -> Error {
-    let text = crate::error::excerpt(text);
-    let message =
-        format_args!("Invalid JSON path expression '{text}'; wildcards and ranges are not supported");
-    Error::new(state::INVALID_JSON_PATH, message)
-}
-
-fn path(text: &str) -> Result<Vec<Step>> {
-    let read = || {
-        let (mut rest, mut steps) = (text.trim_ascii().strip_prefix('$')?, Vec::new());
-        while !rest.is_empty() {
-            let (step, length) = match rest.split_at_checked(1)? {
-                ("[", inner) => (
-                    Step::Index(inner.split_once(']')?.0.parse().ok()?),
-                    inner.find(']')? + 1,
-                ),
-                (".", quoted) if quoted.starts_with('"') => {
-                    let mut strings = serde_json::Deserializer::from_str(quoted).into_iter();
-                    (Step::Key(strings.next()?.ok()?), strings.byte_offset())
-                }
-                (".", name) if !name.starts_with(|it: char| it.is_ascii_digit()) => {
-                    let name = name
-                        .split(|it: char| !it.is_alphanumeric() && !matches!(it, '_' | '$'))
-                        .next();
-                    name.filter(|it| !it.is_empty())
-                        .map(|it| (Step::Key(it.to_owned()), it.len()))?
-                }
-                _ => return None,
-            };
-            orion_heap::checkpoint(length);
-            steps.push(step);
-            rest = &rest[1 + length..];
-        }
-        Some(steps)
-    };
-    read().ok_or_else(|| bad_path(text))
-}
-
-/// A value that is no array counts as an array of itself.
-fn find<'j>(json: Json<'j>, steps: &[Step]) -> Option<Json<'j>> {
-    steps.iter().try_fold(json, |json, step| match step {
-        Step::Key(key) => json.member(key),
-        Step::Index(at) if json.kind() == Kind::Array => json.items().nth(*at),
-        Step::Index(at) => (*at == 0).then_some(json),
-    })
-}
-
-fn set(call: &Call<'_>) -> Result<Value> {
+pub(super) fn put(call: &Call<'_>, put: Put) -> Result<Value> {
     let count = call.arguments.len();
     if count.is_multiple_of(2) {
         return Err(Error::invalid_argument(
-            "json_set() needs pairs of a path and a value",
+            "this function of JSON needs pairs of a path and a value",
         ));
     }
     if !call.has(0) || !(1..count).step_by(2).all(|at| call.has(at)) {
@@ -180,7 +152,12 @@ fn set(call: &Call<'_>) -> Result<Value> {
         let (mut steps, new) = (path(call.text(at)?)?, value(call, at + 1)?);
         let json = Json::parse(&text)?;
         let (old, new) = match (find(json, &steps), steps.pop(), find(json, &steps)) {
+            (Some(_), ..) if put == Put::Insert => continue,
             (Some(old), ..) => (old, new),
+            _ if put == Put::Replace => continue,
+            (_, Some(Step::Index(Place::FromLast(_))), _) => {
+                return Err(Error::unsupported("a place before the start of an array"));
+            }
             (_, Some(Step::Key(key)), Some(object)) if object.kind() == Kind::Object => {
                 (object, json::with_member(object, &key, &new))
             }
@@ -197,11 +174,7 @@ fn set(call: &Call<'_>) -> Result<Value> {
 }
 
 fn contains(target: Json<'_>, wanted: Json<'_>) -> bool {
-    let has = |item: Json<'_>| {
-        target
-            .items()
-            .any(|own| own.kind() == item.kind() && contains(own, item))
-    };
+    let has = |item: Json<'_>| target.items().any(|own| contains(own, item));
     match (target.kind(), wanted.kind()) {
         (Kind::Array, Kind::Array) => wanted.items().all(has),
         (Kind::Array, _) => has(wanted),

@@ -71,10 +71,10 @@ pub(in crate::functions) static FUNCTIONS: &[Function] = &[
         (call.numeric(0)?.to_float() / call.integer(1)? as f64).into_value()
     }),
     strict("_my__round float8 int8 -> float8", |call| {
-        rounded(call, f64::round_ties_even)
+        rounded(call.float(0)?, call.integer(1)?, f64::round_ties_even).into_value()
     }),
     strict("_my__truncate float8 int8 -> float8", |call| {
-        rounded(call, f64::trunc)
+        rounded(call.float(0)?, call.integer(1)?, f64::trunc).into_value()
     }),
 ];
 
@@ -89,8 +89,7 @@ fn divided(call: &Call<'_>, divide: impl FnOnce() -> Result<Value>) -> Result<Va
     }
 }
 
-fn rounded(call: &Call<'_>, whole: fn(f64) -> f64) -> Result<Value> {
-    let (real, places) = (call.float(0)?, call.integer(1)?);
+pub(super) fn rounded(real: f64, places: i64, whole: fn(f64) -> f64) -> Result<f64> {
     let unit: f64 = format!("1e{}", places.unsigned_abs())
         .parse()
         .unwrap_or(f64::INFINITY);
@@ -99,6 +98,5 @@ fn rounded(call: &Call<'_>, whole: fn(f64) -> f64) -> Result<Value> {
         ..0 => whole(real / unit) * unit,
         _ if !(real * unit).is_finite() => real,
         _ => whole(real * unit) / unit,
-    })?
-    .into_value()
+    })
 }

@@ -8,6 +8,8 @@ use std::iter::Peekable;
 use std::str::Chars;
 
 const STOP_WORDS: &str = "about are com for from how that the this und was what when where who will with www";
+/// The parser `ngram` leaves out these pairs, and all that have an `a` or an `i`.
+const STOP_PAIRS: &str = "be by de en of on or to";
 const WORD_LETTERS: std::ops::RangeInclusive<usize> = 3..=84;
 
 /// LIMIT: the nesting of a query's parentheses.
@@ -15,10 +17,15 @@ const DEPTH_MAX: usize = 32;
 
 pub(in crate::functions) static FUNCTIONS: &[Function] = &[
     // The relevance is the number of matching words.
-    lax("_my__match text text bool -> float8", |call| {
-        let words = Vec::from_iter(split(call.text_or(0, "")?));
+    lax("_my__match text text bool bool -> float8", |call| {
+        let parser = if call.boolean(3)? {
+            Parser::Pairs
+        } else {
+            Parser::Words
+        };
         let document = Document {
-            words,
+            parser,
+            words: parser.split(call.text_or(0, "")?),
             is_caseless: call.types[0].traits.is_caseless,
         };
         let query = call.text_or(1, "")?;
@@ -26,8 +33,12 @@ pub(in crate::functions) static FUNCTIONS: &[Function] = &[
             true => document.search(&mut query.chars().peekable(), 0)?,
             false => {
                 let count = |(index, part): (usize, &str)| match index % 2 {
-                    1 => document.count_phrase(part),
-                    _ => split(part).map(|word| document.count(word, false)).sum(),
+                    1 if parser == Parser::Words => document.count_phrase(part),
+                    _ => parser
+                        .split(part)
+                        .iter()
+                        .map(|word| document.count(word, false))
+                        .sum(),
                 };
                 query.split('"').enumerate().map(count).sum()
             }
@@ -45,12 +56,43 @@ fn split(text: &str) -> impl Iterator<Item = &str> {
         .filter(|word| !word.is_empty())
 }
 
-fn is_indexed(word: &str) -> bool {
-    WORD_LETTERS.contains(&word.chars().count())
-        && !STOP_WORDS.split(' ').any(|stop| stop.eq_ignore_ascii_case(word))
+/// What an index treats as a word.
+#[derive(Clone, Copy, PartialEq)]
+enum Parser {
+    Words,
+    /// `ngram`: each two adjacent letters.
+    Pairs,
+}
+
+impl Parser {
+    fn split(self, text: &str) -> Vec<&str> {
+        match self {
+            Parser::Words => split(text).collect(),
+            Parser::Pairs => split(text).flat_map(pairs).collect(),
+        }
+    }
+
+    fn is_indexed(self, word: &str) -> bool {
+        let is_among = |list: &str| list.split(' ').any(|stop| stop.eq_ignore_ascii_case(word));
+        match self {
+            Parser::Words => WORD_LETTERS.contains(&word.chars().count()) && !is_among(STOP_WORDS),
+            Parser::Pairs => !word.contains(['a', 'i', 'A', 'I']) && !is_among(STOP_PAIRS),
+        }
+    }
+}
+
+fn pairs(word: &str) -> impl Iterator<Item = &str> {
+    let ends = word
+        .char_indices()
+        .skip(1)
+        .map(|(at, letter)| at + letter.len_utf8());
+    word.char_indices()
+        .zip(ends)
+        .map(|((start, _), end)| &word[start..end])
 }
 
 struct Document<'t> {
+    parser: Parser,
     words: Vec<&'t str>,
     is_caseless: bool,
 }
@@ -74,12 +116,16 @@ impl Document<'_> {
         let start = |own: &&str| own.char_indices().nth(letters).map_or(own.len(), |(end, _)| end);
         self.words
             .iter()
-            .filter(|own| self.is_same(&own[..start(own)], word) && is_indexed(own))
+            .filter(|own| self.is_same(&own[..start(own)], word) && self.parser.is_indexed(own))
             .count()
     }
 
     fn count_phrase(&self, text: &str) -> usize {
-        let phrase = Vec::from_iter(split(text).skip_while(|word| !is_indexed(word)));
+        if self.parser == Parser::Pairs && split(text).any(|word| word.chars().count() == 1) {
+            return 0;
+        }
+        let words = self.parser.split(text).into_iter();
+        let phrase = Vec::from_iter(words.skip_while(|word| !self.parser.is_indexed(word)));
         let is_it = |words: &&[&str]| {
             !phrase.is_empty()
                 && words
@@ -109,7 +155,14 @@ impl Document<'_> {
                     let rest = std::iter::from_fn(|| letters.next_if(|letter| is_letter(*letter)));
                     let word = String::from_iter([first].into_iter().chain(rest));
                     let is_prefix = letters.next_if_eq(&'*').is_some();
-                    (is_prefix || is_indexed(&word)).then(|| self.count(&word, is_prefix))
+                    match self.parser {
+                        Parser::Pairs if !is_prefix || word.chars().count() > 1 => {
+                            Some(self.count_phrase(&word))
+                        }
+                        _ => {
+                            (is_prefix || self.parser.is_indexed(&word)).then(|| self.count(&word, is_prefix))
+                        }
+                    }
                 }
                 Some(_) => continue,
             };

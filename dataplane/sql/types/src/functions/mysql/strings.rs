@@ -78,7 +78,12 @@ pub(in crate::functions) static FUNCTIONS: &[Function] = &[
         match number {
             _ if number == 0 || delimiter.is_empty() => "",
             1.. => (text.match_indices(delimiter).nth(nth)).map_or(text, |it| &text[..it.0]),
-            _ => (text.rmatch_indices(delimiter).nth(nth)).map_or(text, |it| &text[it.0 + delimiter.len()..]),
+            // MySQL finds the delimiters from the left here too, which counts if they overlap.
+            _ => {
+                let skipped = text.matches(delimiter).count().checked_sub(nth + 1);
+                let found = skipped.and_then(|skipped| text.match_indices(delimiter).nth(skipped));
+                found.map_or(text, |(at, _)| &text[at + delimiter.len()..])
+            }
         }
         .into_value()
     }),

@@ -1,5 +1,6 @@
 //! MySQL's functions of dates and times. A connection's time zone is always UTC.
 
+use super::calendar::week;
 use crate::functions::{Function, check_size, strict};
 use crate::raw::IntoValue;
 use crate::time::{DAY, HOUR, Interval, Local, MINUTE, SECOND};
@@ -22,8 +23,9 @@ const UNITS: [(&str, i64, i64); 9] = [
     ("microsecond", 0, 1),
 ];
 
-const MONTHS: &str = "January February March April May June July August September October November December";
-const DAYS: &str = "Sunday Monday Tuesday Wednesday Thursday Friday Saturday";
+pub(super) const MONTHS: &str =
+    "January February March April May June July August September October November December";
+pub(super) const DAYS: &str = "Sunday Monday Tuesday Wednesday Thursday Friday Saturday";
 
 pub(in crate::functions) static FUNCTIONS: &[Function] = &[
     // Drops the places beyond those of the result.
@@ -38,15 +40,7 @@ pub(in crate::functions) static FUNCTIONS: &[Function] = &[
         time => time.into_value(),
     }),
     strict("_my__add timestamp int8 text -> any", |call| {
-        let ((months, micros), count) = (unit(call.text(2)?)?, call.integer(1)?);
-        let interval = Interval {
-            months: count.saturating_mul(months).clamp(-1 << 20, 1 << 20) as i32,
-            days: 0,
-            micros: count.saturating_mul(micros),
-        };
-        call.time(0)?
-            .plus(interval, &call.zone)?
-            .to_value(call.result.base)
+        added(call.time(0)?, call.integer(1)?, call.text(2)?)?.to_value(call.result.base)
     }),
     strict("_my__difference timestamp timestamp text -> int8", |call| {
         let (from, to) = (call.time(0)?, call.time(1)?);
@@ -87,13 +81,23 @@ pub(in crate::functions) static FUNCTIONS: &[Function] = &[
         check_size(letters.as_str().len() * 8)?;
         while let Some(letter) = letters.next() {
             match (letter == '%').then(|| letters.next()).flatten() {
-                Some(letter) => text += &field(time, letter)?,
+                Some(letter) => text += &field(time, letter),
                 None => text.push(letter),
             }
         }
         (!text.is_empty()).then_some(text).into_value()
     }),
 ];
+
+pub(super) fn added(time: Local, count: i64, name: &str) -> Result<Local> {
+    let (months, micros) = unit(name)?;
+    let interval = Interval {
+        months: count.saturating_mul(months).clamp(-1 << 20, 1 << 20) as i32,
+        days: 0,
+        micros: count.saturating_mul(micros),
+    };
+    time.plus(interval, &Zone::default())
+}
 
 fn unit(name: &str) -> Result<(i64, i64)> {
     let found = UNITS.iter().find(|it| it.0 == name).map(|it| (it.1, it.2));
@@ -116,13 +120,13 @@ fn zone(name: &str) -> Result<Zone> {
     }
 }
 
-fn field(time: Local, letter: char) -> Result<String> {
+fn field(time: Local, letter: char) -> String {
     let (date, clock) = (time.date(), time.time_of_day());
     let (hour, minute, second) = (clock / HOUR, clock / MINUTE % 60, clock / SECOND % 60);
     let (weekday, half_day) = (date.weekday().num_days_from_sunday(), (hour + 11) % 12 + 1);
     let name = |names: &'static str, index: u32| names.split(' ').nth(index as usize).unwrap_or_default();
     let noon = if hour < 12 { "AM" } else { "PM" };
-    Ok(match letter {
+    match letter {
         'Y' => format!("{:04}", date.year()),
         'y' => format!("{:02}", date.year() % 100),
         'm' => format!("{:02}", date.month()),
@@ -139,9 +143,12 @@ fn field(time: Local, letter: char) -> Result<String> {
         'W' => name(DAYS, weekday).to_owned(),
         'a' => name(DAYS, weekday)[..3].to_owned(),
         'w' => weekday.to_string(),
-        'U' => format!("{:02}", (date.ordinal() + 6 - weekday) / 7),
-        'v' => format!("{:02}", date.iso_week().week()),
-        'x' => format!("{:04}", date.iso_week().year()),
+        'U' => format!("{:02}", week(time, 0).1),
+        'u' => format!("{:02}", week(time, 1).1),
+        'V' => format!("{:02}", week(time, 2).1),
+        'v' => format!("{:02}", week(time, 3).1),
+        'X' => format!("{:04}", week(time, 2).0),
+        'x' => format!("{:04}", week(time, 3).0),
         'H' => format!("{hour:02}"),
         'k' => hour.to_string(),
         'h' | 'I' => format!("{half_day:02}"),
@@ -152,7 +159,6 @@ fn field(time: Local, letter: char) -> Result<String> {
         'p' => noon.to_owned(),
         'T' => format!("{hour:02}:{minute:02}:{second:02}"),
         'r' => format!("{half_day:02}:{minute:02}:{second:02} {noon}"),
-        'u' | 'V' | 'X' => return Err(Error::unsupported(format_args!("%{letter} in a format"))),
         other => other.to_string(),
-    })
+    }
 }
