@@ -28,7 +28,7 @@ CLIENT_TESTS = $(TEST_BINARY) tests/clients/run
 # the tests that tests/stores/run starts with their emulators.
 NOT_LONG := sql::tests::speed:: many::a_takeover many::a_group_of_three large::scale::a_cold_scan branches::scale:: pairs::scale:: templates::from_a_create cost_of_statement_statistics fifty_groups_and_5000 heap_limit_in_a_child_process clouds::
 
-.PHONY: run tools test-build test test-long simulate e2e-short e2e check fix generate docs manifests lint deny images push package chart bench clean-data
+.PHONY: run tools test-build test compare test-long simulate e2e-short e2e check fix generate docs manifests lint deny images push package chart bench clean-data
 
 run: ## Build and start a server; data in $(DATA)
 	$(CARGO) run --release --package orion -- server --data-dir $(DATA)
@@ -46,6 +46,10 @@ test: tools ## The short tier, which CI runs; installs what it needs from the pa
 	$(TEST_BINARY) tests/limits/run test_guards.py
 	$(TEST_BINARY) tests/packaging/run
 
+compare: tools test-build ## The SQL dialects against a real PostgreSQL and a real MySQL, in short form
+	$(TEST_BINARY) tests/postgres/run --short
+	$(TEST_BINARY) tests/mysql/run --short
+
 test-long: tools ## Every test with its full number of cases, the store emulators and all e2e scenarios
 	ORION_TEST_LONG=1 $(CARGO_TEST) -- --include-ignored $(addprefix --skip ,$(NOT_LONG))
 	$(CLIENT_TESTS)
@@ -58,6 +62,7 @@ test-long: tools ## Every test with its full number of cases, the store emulator
 	tests/limits/small-build
 	$(TEST_BINARY) tests/postgres/run
 	$(TEST_BINARY) tests/mysql/run
+	$(TEST_BINARY) tests/applications/run
 	$(TEST_BINARY) tests/functions/run
 	tests/stores/run
 	e2e/run
@@ -72,7 +77,7 @@ e2e-short: ## The scenarios that CI runs: SHORT in e2e/scenarios/src/main.rs
 e2e: ## Scenarios on a Kubernetes cluster of three nodes: by kind where Docker runs, else without it (root, Debian's packages)
 	e2e/run
 
-check: lint deny manifests test e2e-short ## What CI runs
+check: lint deny manifests test compare e2e-short ## What CI runs
 
 lint: tools
 	tests/lint

@@ -18,7 +18,7 @@ jobs:
     timeout-minutes: 90
     # The end-to-end tests install Debian's packages, and start kubelets as root in network namespaces.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --cgroupns=host
       # containerd's root is below /var/tmp. Its overlay mounts do not work on the container's own overlay.
       volumes: [/var/tmp]

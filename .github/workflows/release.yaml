@@ -51,8 +51,8 @@ jobs:
       matrix:
         include:
         # The container decides which glibc the archive needs. The runner's own is too new for many systems.
-        - {runner: ubuntu-24.04, container: 'rust:1.95-bookworm'}
-        - {runner: ubuntu-24.04-arm, container: 'rust:1.95-bookworm'}
+        - {runner: ubuntu-24.04, container: 'rust:1.100-bookworm'}
+        - {runner: ubuntu-24.04-arm, container: 'rust:1.100-bookworm'}
         - {runner: macos-15, container: ''}
     runs-on: ${{ matrix.runner }}
     container: ${{ matrix.container }}

@@ -17,6 +17,25 @@ INSERT INTO spelled (b, f, g, h, i) VALUES ('abcd', 'Ab', 'Ab', 'Ab', 'Y,x,y'), 
 INSERT INTO spelled (b) VALUES ('ABCE');
 INSERT INTO spelled (i) VALUES ('w');
 SELECT f = 'ab', g = 'ab', h = 'ab', i, i + 0, FIND_IN_SET('y', i) FROM spelled ORDER BY i;
+CREATE TABLE priced (id INT, f FLOAT(5,2), d DOUBLE(8,3) DEFAULT 1.5, name VARCHAR(9), UNIQUE KEY ((TRIM(name)), id), KEY cost ((id * 2) DESC));
+INSERT INTO priced VALUES (1, 1.1, 0.1, 'a'), (2, 2.346, 0.2, 'b'), (3, -999.99, DEFAULT, NULL);
+INSERT INTO priced (f) VALUES (1000);
+INSERT INTO priced (id, name) VALUES (1, ' A');
+INSERT INTO priced (id, name) VALUES (2, 'b ') ON DUPLICATE KEY UPDATE name = 'c';
+SELECT *, f + d, f * 2, d / 3, -f, d * 1e0, CONCAT(f), COALESCE(d, 0), ROUND(d, 1), f = 1.1, d + 0.2 = 0.3, PI() FROM priced ORDER BY id;
+SELECT SUM(d), AVG(d), MAX(f), SUM(f) FROM priced;
+-- rows
+SELECT column_type, column_default, numeric_precision, numeric_scale FROM information_schema.columns
+WHERE table_schema = DATABASE() AND table_name = 'priced' ORDER BY ordinal_position;
+-- rows
+SELECT index_name, column_name, collation FROM information_schema.statistics
+WHERE table_schema = DATABASE() AND table_name = 'priced' ORDER BY index_name, seq_in_index;
+-- refused
+ALTER TABLE priced DROP name;
+CREATE TABLE prefixed (a INT, b TEXT, c VARCHAR(9), UNIQUE KEY k (a, b(2), c(3)));
+ALTER TABLE prefixed DROP a, RENAME COLUMN c TO d;
+-- rows
+SHOW CREATE TABLE prefixed;
 CREATE TABLE older (a VARCHAR(9), b NCHAR(2), c VARCHAR(9) COLLATE utf8_unicode_ci, d TINYINT(1) UNSIGNED) CHARSET=utf8 ROW_FORMAT=COMPACT;
 -- rows
 SHOW FULL COLUMNS FROM older;

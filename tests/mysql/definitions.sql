@@ -85,7 +85,7 @@ DROP VIEW totals;
 DROP TABLE old;
 DROP TABLE t, old, u, copy;
 -- refused
-CREATE TABLE bad (a FLOAT(5,2));
+CREATE TABLE bad (a INT ZEROFILL);
 -- refused
 CREATE TABLE bad (a VARCHAR(5) COLLATE utf8mb4_turkish_ci);
 -- refused

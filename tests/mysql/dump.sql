@@ -1,6 +1,7 @@
 CREATE TABLE film (
     id SMALLINT UNSIGNED AUTO_INCREMENT PRIMARY KEY, title VARCHAR(40) NOT NULL COMMENT 'it''s short', story TEXT(20000),
     features SET('Trailers', 'Deleted Scenes') DEFAULT 'Trailers', code CHAR(3) CHARACTER SET ascii COLLATE ascii_bin, made YEAR,
+    price DOUBLE(6,2) DEFAULT 2.5, KEY decade ((made DIV 10)),
     UNIQUE KEY start (title(10)) COMMENT 'a prefix', FULLTEXT KEY words (title, story)
 ) DEFAULT CHARSET=utf8mb4 COLLATE=utf8mb4_unicode_ci ROW_FORMAT=DYNAMIC COMMENT='films';
 CREATE TABLE film_log (what VARCHAR(60)) CHARSET=utf8mb3;

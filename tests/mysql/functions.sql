@@ -45,6 +45,10 @@ INSERT INTO sample (id, word) SELECT * FROM (SELECT 1 AS id, 'new' AS text) AS g
 SELECT * FROM sample ORDER BY id;
 SELECT CONCAT(ROUND(1.555, id)), TRUNCATE(155, -id), SUBSTRING(x'414243', id - 3, 2), CAST('1.1' AS FLOAT) FROM sample ORDER BY id;
 SELECT TIME_TO_SEC(TIMEDIFF('2024-03-01 00:00:00', '2024-03-03 00:00:01'));
+SELECT '9' BETWEEN '10' AND 20, '9' BETWEEN 1 AND '10', CASE '1.0' WHEN '1' THEN 'same' WHEN 2 THEN 'two' END;
+SHOW TABLES LIKE 'sam%';
+-- refused
+INSERT INTO sample SET id = 9, n = id;
 CREATE TABLE vintage (id INT, made YEAR);
 INSERT INTO vintage VALUES (1, 24), (2, '99'), (3, 0);
 SELECT * FROM vintage WHERE made = 24 OR made = 0 ORDER BY id;

@@ -53,6 +53,32 @@ def test_a_collation_in_the_handshake_is_not_ignored(node, name, monkeypatch, co
     assert server.ask("SELECT ('é' = 'É')").rows == [("1",)]
 
 
+def test_a_named_lock_passes_to_the_next_connection(node, name):
+    first, second = (compare.Server(node.mysql, name) for _ in range(2))
+    assert first.ask("SELECT GET_LOCK('migrate', 0)").rows == [("1",)]
+    assert second.prepared("SELECT IF(GET_LOCK(?, ?), ?, 'busy')", ("Migrate", 0, "mine")).rows == [[b"busy"]]
+    assert second.ask("SELECT RELEASE_LOCK('migrate'), IS_FREE_LOCK('migrate')").rows == [("0", "0")]
+    first.text.close()
+    assert second.ask("SELECT GET_LOCK('migrate', 30)").rows == [("1",)]
+
+
+def test_a_trigger_ends_within_a_text_of_several_statements(node, name):
+    server = compare.Server(node.mysql, name, CLIENT.MULTI_STATEMENTS)
+    with server.text.cursor() as cursor:
+        cursor.execute("""CREATE TABLE t (n INT);
+            CREATE TRIGGER twice BEFORE INSERT ON t FOR EACH ROW BEGIN IF NEW.n > 0 THEN SET NEW.n = IF(1, 2, 3) * NEW.n; END IF; END;
+            INSERT INTO t VALUES (-1), (4)""")
+        while cursor.nextset():
+            pass
+    assert server.ask("SELECT n FROM t").rows == [("-1",), ("8",)]
+
+
+def test_an_existing_database_is_not_created_again(node, name):
+    server = compare.Server(node.mysql, name)
+    assert server.ask(f"CREATE DATABASE {name}").error == 1007
+    assert server.ask(f"CREATE DATABASE IF NOT EXISTS {name}").error is None
+
+
 def test_a_generated_query_has_the_same_result_or_is_refused(node, mysql, name):
     counts, differences = compare.run_generated(with_tables([node.mysql, mysql], name), range(SEED, SEED + ROUNDS))
     print(dict(counts), *differences["refused"][:10], sep="\n")

@@ -18,6 +18,7 @@ CREATE INDEX ON book (title DESC, pages);
 -- Each of these copies the parent table. Its children, views, indexes and numbers must stay.
 ALTER TABLE author ALTER COLUMN born TYPE date USING born::date;
 ALTER TABLE author ADD COLUMN key uuid NOT NULL DEFAULT gen_random_uuid(), ADD made timestamptz DEFAULT now();
+SELECT substr(uuidv7()::text, 15, 1), count(DISTINCT uuidv7()) FROM generate_series(1, 3);
 SELECT * FROM titles ORDER BY 1;
 SELECT born, key IS NOT NULL, made IS NOT NULL FROM author ORDER BY id;
 INSERT INTO author (name) VALUES ('c') RETURNING id;

@@ -16,7 +16,7 @@ import sys
 HERE = pathlib.Path(__file__).parent
 # A view's query is shown as it was written. The other lines have a version or a random key.
 UNLIKE = re.compile(rb"(?m)^(-- Dumped |\\(un)?restrict ).*\n")
-VIEW_QUERY = re.compile(rb"(?ms)^(CREATE VIEW [^\n]* AS\n).*?;$")
+VIEW_QUERY = re.compile(rb"(?ms)^(CREATE (?:OR REPLACE )?VIEW [^\n]* AS\n).*?;$")
 
 
 class Tools:
@@ -27,7 +27,7 @@ class Tools:
 
     def run(self, program, *arguments, text=None):
         done = subprocess.run([self.programs / program, *arguments], input=text, capture_output=True, check=False)
-        assert done.returncode == 0 and b"warning" not in done.stderr, f"{program} {arguments}: {done.stderr.decode()}"
+        assert done.returncode == 0 and b"warning" not in done.stderr, f"{program} {arguments}: {done.stderr}"
         return done.stdout
 
     def psql(self, url, script):
@@ -53,7 +53,8 @@ class Tools:
         assert theirs, title
         if ours != theirs:
             self.failures += 1
-            print(f"DIFFERS: {title}", *difflib.unified_diff(theirs, ours, "PostgreSQL", "Orion", lineterm=""), sep="\n")
+            lines = difflib.unified_diff(theirs, ours, "PostgreSQL", "Orion", lineterm="")
+            print(f"DIFFERS: {title}", *lines, sep="\n")
 
 
 def main(orion, postgres, programs):
@@ -68,9 +69,11 @@ def main(orion, postgres, programs):
 
     check("a plain dump", tools.real_database(tools.dump(ours)))
     check("an archive", tools.restore(tools.real_database(), tools.dump(ours, "--format=custom")))
-    check("definitions, then rows", tools.real_database(tools.dump(ours, "--schema-only"), tools.dump(ours, "--data-only")))
+    parts = [tools.dump(ours, option) for option in ["--schema-only", "--data-only"]]
+    check("definitions, then rows", tools.real_database(*parts))
     for options in [["--clean", "--if-exists"], ["--table=person"], ["--schema=shop", "--column-inserts"]]:
-        tools.compare(f"the text of {options}", *(VIEW_QUERY.sub(rb"\1", tools.dump(url, *options)) for url in (ours, theirs)))
+        texts = (VIEW_QUERY.sub(rb"\1", tools.dump(url, *options)) for url in (ours, theirs))
+        tools.compare(f"the text of {options}", *texts)
 
     tools.psql(f"{orion}/loaded", expected)
     tools.restore(f"{orion}/restored", tools.dump(theirs, "--format=custom"))

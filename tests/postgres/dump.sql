@@ -7,7 +7,7 @@ CREATE SCHEMA shop;
 CREATE TYPE mood AS ENUM ('sad', 'it''s ok', 'happy');
 CREATE TYPE shop."Stage" AS ENUM ('new', 'done');
 CREATE DOMAIN year AS integer DEFAULT 2000 NOT NULL CONSTRAINT recent CHECK (VALUE >= 1901);
-CREATE DOMAIN shop.code AS varchar(8);
+CREATE DOMAIN shop.code AS varchar(8) COLLATE "C";
 CREATE SEQUENCE ticket AS integer START 100 INCREMENT -5 MINVALUE -20 MAXVALUE 200 CACHE 1 CYCLE;
 CREATE SEQUENCE shop.unused;
 
@@ -52,6 +52,8 @@ CREATE TABLE empty (a integer, b text, PRIMARY KEY (b, a));
 CREATE UNLOGGED TABLE scratch (label text COLLATE "C", pad bpchar, size integer) WITH (fillfactor = 80);
 ALTER TABLE scratch ALTER label SET STORAGE EXTERNAL, ALTER size SET STATISTICS 50;
 ALTER TABLE scratch ADD CONSTRAINT small CHECK (size < 10) NOT VALID;
+ALTER TABLE scratch SET (autovacuum_enabled = false), REPLICA IDENTITY FULL;
+ALTER TABLE empty CLUSTER ON empty_pkey, REPLICA IDENTITY USING INDEX empty_pkey;
 CREATE SEQUENCE owned OWNED BY empty.a;
 
 CREATE INDEX by_name ON person (lower(name::text) text_pattern_ops, id DESC NULLS LAST) WHERE edits > 0;
@@ -74,6 +76,13 @@ CREATE VIEW paired AS SELECT early.b, e.b AS other FROM early JOIN empty e ON e.
 ALTER TABLE early ADD d integer;
 ALTER TABLE early RENAME b TO "B";
 ALTER TABLE early RENAME TO late;
+CREATE TYPE size AS ENUM ('small', 'large');
+CREATE TABLE carton (size size DEFAULT 'small' CHECK (size <> 'large'::size));
+CREATE VIEW sizes WITH (security_barrier) AS SELECT 'small'::size AS size;
+CREATE FUNCTION cartons(code shop.code) RETURNS SETOF carton LANGUAGE plpgsql AS 'BEGIN END';
+ALTER TYPE size RENAME TO extent;
+ALTER TABLE carton RENAME TO crate;
+CREATE VIEW grouped AS SELECT id, name FROM person GROUP BY id;
 CREATE FUNCTION everyone() RETURNS SETOF person LANGUAGE sql AS 'SELECT * FROM public.person';
 CREATE FUNCTION names(least_id integer) RETURNS TABLE (id integer, name text) LANGUAGE sql ROWS 20
   AS 'SELECT id, name::text FROM public.person WHERE id >= least_id';

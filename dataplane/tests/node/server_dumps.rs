@@ -133,6 +133,7 @@ async fn a_dump_that_would_lose_rows_is_refused_even_if_objects_may_be_skipped()
             "it lacks the line \"-- PostgreSQL database dump complete\"",
         ),
         (before(MYSQL, ",\n(2,"), "the statement of line 18 does not end"),
+        (before(POSTGRES, "-- Dumped by"), "it has no statement"),
         (before(MYSQL, "UNLOCK"), "it lacks the line \"-- Dump completed\""),
         (
             POSTGRES.replace("2\tit's", "two\tit's").into(),

@@ -64,7 +64,11 @@ public class Shop {
 
     static void work(SessionFactory factory) {
         var ann = customer("Ann");
-        factory.inTransaction(session -> List.of(ann, customer("Bruno")).forEach(session::persist));
+        // In MySQL, Hibernate draws a customer's id on a second connection. With Orion's one write lock, that works
+        // only before the transaction's first write, as docs/use/mysql.md says.
+        for (var customer : List.of(ann, customer("Bruno"))) {
+            factory.inTransaction(session -> session.persist(customer));
+        }
         try {
             factory.inTransaction(session -> session.persist(customer("Ann")));
             assert false : "the name is unique";

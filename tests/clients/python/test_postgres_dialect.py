@@ -4,6 +4,7 @@ tests/postgres compares its answers with those of a real PostgreSQL.
 """
 
 import asyncio
+import contextlib
 import datetime as dt
 import subprocess
 import sys
@@ -43,6 +44,24 @@ def test_a_connection_chooses_its_dialect(postgres_url):
         assert db.execute("SELECT is_dear FROM v").description[0].type_display == "bool"
         db.execute("SET orion.dialect = postgres; UPDATE t SET price = price / 4")
         assert db.execute("SELECT price FROM t").fetchone() == (Decimal("2.50"),)
+
+
+@pytest.mark.parametrize(
+    ("rank", "end", "error", "ranks"),
+    [(2, "COMMIT", None, [1, 2]), (2, "ROLLBACK", None, [1]), (1, "COMMIT", errors.UniqueViolation, [1])],
+)
+def test_a_transaction_with_an_advisory_lock_postpones_an_insert(connect, rank, end, error, ranks):
+    history, migration = connect(), connect()
+    history.execute("CREATE TABLE history (rank integer PRIMARY KEY); INSERT INTO history VALUES (1)")
+    history.execute("BEGIN; SELECT pg_advisory_xact_lock(7)")
+    migration.execute("BEGIN; CREATE TABLE t (n integer)")
+    assert history.execute("INSERT INTO history VALUES (%s)", [rank]).rowcount == 1
+    migration.execute("COMMIT")
+    with pytest.raises(error) if error else contextlib.nullcontext():
+        history.execute(end)
+    assert history.info.transaction_status == psycopg.pq.TransactionStatus.IDLE
+    assert migration.execute("SELECT array_agg(rank ORDER BY rank) FROM history").fetchone() == (ranks,)
+    assert migration.execute("SELECT pg_try_advisory_lock(7)").fetchone() == (True,)
 
 
 def test_a_statement_follows_another_connections_change_of_the_schema(connect):

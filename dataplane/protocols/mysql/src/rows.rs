@@ -150,6 +150,7 @@ fn definition(column: &Column, database: &str, out: &mut Vec<u8>) {
     out.put_u16_le(flags.iter().filter(|it| it.1).map(|it| it.0).sum());
     out.put_u8(
         ty.places()
+            .or(ty.fixed().map(|(_, places)| places))
             .unwrap_or(if ty.class().is_number() { ANY_PLACES } else { 0 }) as u8,
     );
     out.put_u16(0);

@@ -37,6 +37,10 @@ fn lost() -> Error {
 }
 
 impl Advisory {
+    pub fn has_transaction_locks(&self) -> bool {
+        self.held.iter().any(|lock| lock.is_of_transaction)
+    }
+
     pub fn has_locks(&self) -> bool {
         !self.held.is_empty()
     }

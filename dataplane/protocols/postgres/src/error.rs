@@ -37,6 +37,16 @@ impl Report for Error {
             .split_once(" constraint failed: ")
             .map(|(_, subject)| subject.to_owned());
         let Some(subject) = subject else {
+            // SQLite cannot run what these were translated to.
+            if ["no such column: _", "circular reference: _"]
+                .iter()
+                .any(|start| self.message.starts_with(start))
+            {
+                return Error::unsupported("this nesting of queries is not supported");
+            }
+            if self.message.starts_with("ON CONFLICT clause does not match") {
+                self.state = state::INVALID_COLUMN_REFERENCE;
+            }
             if self.message.starts_with("FOREIGN KEY constraint failed") {
                 // SQLite does not say which.
                 self.message = "the change violates a foreign key constraint".to_owned();

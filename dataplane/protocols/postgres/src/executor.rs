@@ -11,7 +11,7 @@ use crate::error::{Error, state};
 use crate::rows::{self, Basis, Column, Output};
 use crate::settings::Settings;
 use crate::sql::{self, Command, Effect, Lock, Modes, Query, SetDuration, Source};
-use crate::typed::{Belief, Call, Cursors, Named, Numbers};
+use crate::typed::{Belief, Call, Cursors, Named, Numbers, Postponed};
 use crate::values::Kind;
 use orion_api::Value;
 use orion_api::hrana::Statement;
@@ -71,6 +71,7 @@ pub(crate) struct Executor {
     pub channels: Channels,
     pub numbers: Numbers,
     pub named: Named,
+    pub postponed: Postponed,
     /// The routines that the connection is running.
     pub depth: usize,
     /// The time of `now()`, in microseconds.
@@ -92,12 +93,7 @@ struct Transaction {
 }
 
 impl Executor {
-    pub fn new(
-        stream: Stream,
-        settings: Settings,
-        belief: Belief,
-        server: &crate::Server,
-    ) -> Executor {
+    pub fn new(stream: Stream, settings: Settings, belief: Belief, server: &crate::Server) -> Executor {
         Executor {
             stream,
             settings,
@@ -111,6 +107,7 @@ impl Executor {
             numbers: Numbers::default(),
             depth: 0,
             named: Named::default(),
+            postponed: Postponed::None,
             transaction: None,
             last_insert_rowid: 0,
         }
@@ -132,6 +129,17 @@ impl Executor {
         self.transaction
             .as_ref()
             .is_some_and(|it| it.has_write_lock && it.sqlite.has_begun())
+    }
+
+    /// Whether nothing in the transaction depends on when it gets the write lock.
+    pub fn can_take_write_lock_later(&self) -> bool {
+        let is_plain = |transaction: &Transaction| transaction.is_explicit && !transaction.has_savepoints;
+        self.transaction.as_ref().is_some_and(is_plain)
+            && !self.has_begun()
+            && !self.stream.is_pinned()
+            && !self.settings.is_read_only()
+            && !self.settings.is_serializable()
+            && self.settings.lock_timeout().is_none()
     }
 
     /// Fails if the transaction has failed, unless `command` can end that state.
@@ -204,6 +212,15 @@ impl Executor {
     }
 
     pub async fn control(&mut self, command: &Command) -> Result<Output, Error> {
+        if !matches!(command, Command::Rollback)
+            && self.status() == TransactionStatus::Transaction
+            && let Err(error) = self.catch_up().await
+        {
+            if matches!(command, Command::Commit) {
+                self.roll_back().await?;
+            }
+            return Err(error);
+        }
         let (mut output, status) = (Output::done(command.tag()), self.status());
         let is_idle = status == TransactionStatus::Idle;
         let no_transaction = || {
@@ -220,7 +237,7 @@ impl Executor {
         };
         match command {
             Command::Begin(..) if !is_idle => output.warning = Some(in_transaction()),
-            Command::Begin(modes, lock) => self.begin(*modes, *lock).await?,
+            Command::Begin(modes, lock, _) => self.begin(*modes, *lock).await?,
             Command::Commit if status != TransactionStatus::Error => {
                 output.warning = is_idle.then(no_transaction);
                 self.commit().await?;
@@ -291,7 +308,10 @@ impl Executor {
             address: None,
         };
         match self.gateway.log_in(login).await {
-            Ok(_) => Error::new(state::DUPLICATE_DATABASE, format!("database \"{name}\" already exists")),
+            Ok(_) => Error::new(
+                state::DUPLICATE_DATABASE,
+                format!("database \"{name}\" already exists"),
+            ),
             Err(_) => Error::unsupported("CREATE DATABASE is not supported; run `orion db create`"),
         }
     }
@@ -397,7 +417,7 @@ impl Executor {
 
     /// Begins SQLite's transaction with the write lock, unless it has begun. After a timeout it has not, so a
     /// rollback to a savepoint still works.
-    async fn lock_within(&mut self, patience: Duration) -> Result<(), Error> {
+    pub async fn lock_within(&mut self, patience: Duration) -> Result<(), Error> {
         let before = self.transaction.get_or_insert_default().sqlite.clone();
         let mut begin = self.begin_statements(Lock::Immediate);
         let Some(last) = begin.pop() else {
@@ -454,10 +474,7 @@ impl Executor {
             Err(error) if error.is_outdated() || error.state == state::FEATURE_NOT_SUPPORTED => return Ok(()),
             refreshed => refreshed?,
         };
-        let declared: Vec<_> = parameters
-            .iter()
-            .map(|kind| kind.map(Kind::ty))
-            .collect();
+        let declared: Vec<_> = parameters.iter().map(|kind| kind.map(Kind::ty)).collect();
         let translation = self.translate(
             Call {
                 declared: &declared,
@@ -592,6 +609,7 @@ impl Executor {
         self.cursors.end_transaction(commits);
         self.channels.end_transaction(commits);
         self.began_at = None;
+        self.postponed = Postponed::None;
         self.transaction
             .take()
             .is_some_and(|transaction| transaction.sqlite.has_begun())
@@ -630,7 +648,7 @@ impl Executor {
     ///
     /// INVARIANT: a number that a client has got from a sequence is not given again. So the sequences move up again
     /// before another writer gets the lock, or as soon as possible if it is lost. Tested by
-    /// `tests/postgres/compare/cases/sequences.sql`.
+    /// `tests/postgres/sequences.sql`.
     async fn undo(&mut self, has_start: bool) -> Result<(), Error> {
         let advances = self.numbers.advances();
         self.numbers.settle();

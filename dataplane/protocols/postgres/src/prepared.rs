@@ -90,7 +90,7 @@ impl Prepared {
         let oid = |(declared, inferred): (&Option<Type>, &Option<Kind>)| {
             declared
                 .as_ref()
-                .map_or(inferred.unwrap_or(Kind::Text).info().oid, Type::oid)
+                .map_or(inferred.unwrap_or(Kind::Text).ty().oid(), Type::oid)
         };
         Ok((
             self.declared.iter().zip(&description.inferred).map(oid).collect(),

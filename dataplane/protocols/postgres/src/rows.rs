@@ -107,19 +107,14 @@ pub(crate) fn describe(wire: &mut Wire, columns: &[Column], formats: &[i16]) -> 
         return wire.put(&NoData::new());
     }
     let field = |(index, column): (usize, &Column)| {
-        let (info, format) = (column.kind.info(), Format::at(formats, index) as i16);
-        let (oid, size, modifier) = column.ty.map_or((info.oid, info.length, -1), |ty| {
-            (
-                ty.oid(),
-                ty.size(),
-                if ty.base == orion_sql_types::Base::Enum {
-                    -1
-                } else {
-                    ty.modifier
-                },
-            )
-        });
-        FieldDescription::new(column.name.clone(), 0, 0, oid, size, modifier, format)
+        let ty = column.ty.unwrap_or(column.kind.ty());
+        let modifier = if ty.base == orion_sql_types::Base::Enum {
+            -1
+        } else {
+            ty.modifier
+        };
+        let format = Format::at(formats, index) as i16;
+        FieldDescription::new(column.name.clone(), 0, 0, ty.oid(), ty.size(), modifier, format)
     };
     wire.put(&RowDescription::new(
         columns.iter().enumerate().map(field).collect(),
@@ -385,7 +380,7 @@ fn encode(row: &[Value], columns: &[Column], formats: &[i16], out: &mut BytesMut
 
 /// The error for a value that does not fit the type that its column was described with.
 pub(crate) fn mismatch(column: &Column) -> Error {
-    let (name, kind) = (&column.name, column.kind.info().sql_name);
+    let (name, kind) = (&column.name, column.kind.ty().sql_name());
     let help = match column.basis {
         Basis::Rows => {
             "the statement's first result chose that type; CAST the column to the type that you need"

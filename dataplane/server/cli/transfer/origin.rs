@@ -48,7 +48,9 @@ impl Origin {
         let has = |signs: &[&str]| signs.iter().any(|sign| text.contains(sign));
         let first = first_statement(&text);
         let starts = |words: &[&str]| words.iter().any(|word| first.starts_with(word));
-        let is_setting = starts(&["set ", "set\t", "create database ", "drop database ", "use "]);
+        // A dump may be cut off before its first statement.
+        let is_setting =
+            first.is_empty() || starts(&["set ", "set\t", "create database ", "drop database ", "use "]);
         if starts(&["\\restrict", "\\connect", "\\set ", "select pg_catalog."])
             || (is_setting && has(&["-- postgresql database", "set client_encoding"]))
         {
@@ -56,8 +58,9 @@ impl Origin {
         }
         // SQLite ignores conditional comments, so a converted script may have kept those too.
         let is_converted = has(&["create ", "pragma "]) && !has(&NOT_IN_SQLITE);
-        let is_mysql =
-            (starts(&["/*!", "/*m!"]) && !is_converted) || (is_setting && has(&["`", "set @", "set names"]));
+        let is_mysql = (starts(&["/*!", "/*m!"]) && !is_converted)
+            || (is_setting && has(&["-- mysql dump", "-- mariadb dump"]))
+            || (is_setting && !first.is_empty() && has(&["`", "set @", "set names"]));
         is_mysql.then_some(Origin::Mysql)
     }
 
@@ -132,6 +135,8 @@ mod tests {
             ),
             ("/*!40101 SET NAMES utf8 */;\nCREATE TABLE `t` (a);", None),
             ("set name,size\na,1\n", None),
+            ("-- Create `t` here.\n", None),
+            ("-- MySQL dump 10.13", Some(Origin::Mysql)),
         ];
         for (head, origin) in cases {
             assert_eq!(Origin::of(head.as_bytes()), origin, "{head}");

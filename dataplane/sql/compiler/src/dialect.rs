@@ -79,8 +79,27 @@ pub(crate) trait Dialect: Debug + Sync {
         Ok(None)
     }
 
+    /// Compares the operand of a CASE or a BETWEEN with one of the other values.
+    fn listed_comparison(
+        &self,
+        analyzer: &mut Analyzer<'_>,
+        operator: &str,
+        left: Typed,
+        right: Typed,
+    ) -> Result<Typed> {
+        analyzer.compare(operator, left, right)
+    }
+
     /// Prepares a value for its comparisons with several others, as in BETWEEN.
-    fn align(&self, _value: &mut Typed, _others: &mut [Typed]) {}
+    fn align(
+        &self,
+        _: &mut Analyzer<'_>,
+        _construct: &str,
+        _value: &mut Typed,
+        _others: &mut [Typed],
+    ) -> Result<()> {
+        Ok(())
+    }
 
     fn aggregate(
         &self,

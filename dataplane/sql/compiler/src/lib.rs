@@ -33,6 +33,7 @@ mod tests;
 mod tree;
 
 pub use plan::{Argument, Assigned, Column, Counting, Effect, Invocation, Number, Plan, SessionCall, Step};
+pub use postgres::catalog::is_catalog_relation;
 pub use postgres::copy::{Copy, CopyFormat};
 pub use schema::definitions::{Routine, Sequence, Trigger};
 pub use schema::{Counter, Object, Schema};

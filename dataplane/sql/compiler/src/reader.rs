@@ -325,6 +325,10 @@ impl Reader {
         while self.parser.index() > index {
             self.parser.prev_token();
         }
+        // The parser steps back to a token other than a space.
+        while self.parser.index() < index {
+            self.parser.next_token_no_skip();
+        }
     }
 
     pub fn sees_number(&self) -> bool {

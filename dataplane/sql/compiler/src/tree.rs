@@ -198,6 +198,14 @@ impl Sql {
         self.0.bytes == 0
     }
 
+    /// Whether it uses columns only within these expressions.
+    pub fn is_made_of(&self, given: &[&Sql]) -> bool {
+        orion_heap::checkpoint(8 + given.len());
+        given.contains(&self)
+            || (!matches!(self.node(), Node::Column(_))
+                && deeper(|| self.node().parts().iter().all(|part| part.is_made_of(given))))
+    }
+
     /// Whether a FROM clause in it names this table.
     pub fn reads(&self, table: &str) -> bool {
         let (name, mut rest) = (crate::sql::quoted(table), vec![self]);

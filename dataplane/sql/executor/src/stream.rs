@@ -82,6 +82,11 @@ impl Stream {
         self.is_pinned
     }
 
+    /// Lets the stream end with its transaction.
+    pub fn unpin(&mut self) {
+        self.is_pinned = false;
+    }
+
     /// How often an idle connection must call [`Stream::keep_alive`], if at all.
     pub fn keep_alive_interval(&self) -> Option<Duration> {
         self.is_pinned.then(|| self.session.stream_idle_timeout() / 8)

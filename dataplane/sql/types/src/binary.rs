@@ -109,7 +109,8 @@ pub fn output_with_length(value: Raw<'_>, ty: Type, out: &mut Vec<u8>) -> Result
     Ok(())
 }
 
-fn output(value: Raw<'_>, ty: Type, out: &mut Vec<u8>) -> Result<()> {
+/// Appends a value that is not NULL.
+pub fn output(value: Raw<'_>, ty: Type, out: &mut Vec<u8>) -> Result<()> {
     let Some(base) = ty.scalar() else {
         let (mut count, mut has_null) = (0_u32, false);
         for element in array::read(value, ty)? {

@@ -156,17 +156,22 @@ pub mod state {
         KEY_WITHOUT_LENGTH = "M1170",
         NO_FULLTEXT_INDEX = "M1191",
         WRONG_USAGE = "M1221",
+        OPERAND_COLUMNS = "M1241",
         CONCAT_CUT = "M1260",
         COLUMN_OUT_OF_RANGE = "M1264",
         DATA_TRUNCATED = "M1265",
         TRUNCATED_VALUE = "M1292",
         TRIGGER_EXISTS = "M1359",
         NO_TRIGGER = "M1360",
+        ROW_IS_FIXED = "M1362",
+        NO_SUCH_ROW = "M1363",
         NO_DEFAULT = "M1364",
         INCORRECT_VALUE = "M1366",
+        TABLE_IN_USE = "M1442",
         TRUNCATE_REFERENCED = "M1701",
         INVALID_JSON = "M3140",
         INVALID_JSON_PATH = "M3143",
+        JSON_PATH_WILDCARD = "M3149",
     }
 }
 

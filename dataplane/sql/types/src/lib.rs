@@ -39,6 +39,7 @@ pub use error::{Error, Result, state};
 pub use orion_api::Value;
 pub use orion_extension::Fingerprint;
 pub use raw::{Raw, raw};
+pub use search::search_configurations;
 pub use sqlite::install;
 pub use time::{Interval, Local, Zone, timestamp_of_micros};
 pub use types::{Base, Category, Shape, Type};

@@ -27,7 +27,7 @@ pub enum Pattern {
 }
 
 /// The name, the parameters and the result of a function.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Signature {
     /// The name of the function, or the symbol of the operator.
     pub name: String,

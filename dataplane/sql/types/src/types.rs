@@ -99,8 +99,8 @@ static INFO: [Info; 42] = [
     Info(Base::Bpchar, "bpchar", "character", 1042, 1014, -1, Category::String),
     Info(Base::Name, "name", "name", 19, 1003, 64, Category::String),
     Info(Base::Char, "\"char\"", "\"char\"", 18, 1002, 1, Category::String),
-    // An extension has no fixed oids. These are in the range that PostgreSQL leaves to forks.
-    Info(Base::Citext, "citext", "citext", 9005, 9006, -1, Category::String),
+    // An extension has no fixed oids. asyncpg refuses a type that it does not know below 16,384.
+    Info(Base::Citext, "citext", "citext", 16_500, 16_501, -1, Category::String),
     Info(Base::Bytea, "bytea", "bytea", 17, 1001, -1, Category::Other),
     Info(Base::Date, "date", "date", 1082, 1182, 4, Category::DateTime),
     Info(Base::Timestamp, "timestamp", "timestamp without time zone", 1114, 1115, 8, Category::DateTime),
@@ -316,7 +316,9 @@ impl Type {
 
     /// Whether definitions before format level 7 could not have it.
     pub fn is_recent(self) -> bool {
-        self.base == Base::Citext || (Base::Inet..=Base::Enum).contains(&self.base)
+        self.base == Base::Citext
+            || self.traits.takes_zero || self.fixed().is_some() || self.traits.name == Some(crate::mysql::Name::Set)
+            || (Base::Inet..=Base::Enum).contains(&self.base)
     }
 
     /// The type with this oid.

@@ -63,6 +63,23 @@ async fn a_setting_that_would_change_results_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn create_database_says_whether_the_name_exists() {
+    let site = Site::start("").await;
+    site.server.create("other").await;
+    let mut client = site.connect().await;
+    for dialect in ["sqlite", "postgres"] {
+        client
+            .check(&format!("SET orion.dialect = {dialect}"), "SET; [I]")
+            .await;
+        client.check("CREATE DATABASE App", "42P04; [I]").await;
+        client
+            .check("CREATE DATABASE \"other\" ENCODING 'UTF8'", "42P04; [I]")
+            .await;
+        client.check("CREATE DATABASE absent", "0A000; [I]").await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn settings_apply_or_are_refused() {
     script(
         "SET app.tenant TO 'it''s'; SELECT current_setting('app.tenant') => SET; it's; SELECT 1; [I]

@@ -4,7 +4,7 @@
 //! database: a view becomes a common table expression of the statement that names it, and a function is
 //! expanded in place. So a catalog query is an ordinary read, and sees its own transaction's changes.
 
-use crate::sql::tokens::{Node, Statements, items, take};
+use crate::sql::tokens::{Node, Statements, items, take, walk};
 use crate::sql::{Names, aliases};
 use crate::values::{Kind, TYPES};
 use std::collections::BTreeMap;
@@ -55,11 +55,15 @@ pub(crate) static DEFINITIONS: LazyLock<BTreeMap<String, Definition>> = LazyLock
 
 /// Defines `_pg_types` from the table that also types the columns of results.
 fn type_definitions() -> String {
-    let rows = TYPES.iter().map(|info| {
-        let (name, patterns) = (info.kind.postgres_type(), info.patterns.join("|"));
+    let rows = TYPES.iter().map(|(kind, _, words)| {
+        let ty = kind.ty();
         format!(
-            "({}, '{name}', '{}', {}, '{patterns}')",
-            info.oid, info.sql_name, info.length
+            "({}, '{}', '{}', {}, '{}')",
+            ty.oid(),
+            ty.catalog_name(),
+            ty.sql_name(),
+            ty.size(),
+            words.join("|")
         )
     });
     format!(
@@ -105,6 +109,26 @@ pub(crate) fn relation_of(name: &Node<'_>) -> Option<&'static Definition> {
     prefix
         .eq_ignore_ascii_case("pg_")
         .then(|| relation(&name.name()))?
+}
+
+/// Whether a query names, with its schema, a relation that only the catalog of PostgreSQL's dialect has. That
+/// dialect then runs the query.
+pub(crate) fn is_for_translator(nodes: &[Node<'_>]) -> bool {
+    let is_missing = |path: &[Node<'_>]| {
+        let [schema, dot, name] = path else { return false };
+        let own = match () {
+            () if !dot.is(".") => return false,
+            () if schema.is("pg_catalog") => name.name().into_owned(),
+            () if schema.is("information_schema") => format!("information_schema.{}", name.name()),
+            () => return false,
+        };
+        relation(&own).is_none() && orion_sql_compiler::is_catalog_relation(&schema.name(), &name.name())
+    };
+    let mut is_found = false;
+    if nodes.first().is_some_and(|first| first.is("SELECT")) {
+        walk(nodes, &mut |nodes| is_found |= nodes.windows(3).any(is_missing));
+    }
+    is_found
 }
 
 pub(crate) fn function(name: &str, arguments: usize) -> Option<&'static Definition> {

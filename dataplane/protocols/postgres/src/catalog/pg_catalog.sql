@@ -37,7 +37,7 @@ CREATE VIEW pg_index AS
 SELECT CAST(_key AS INT) AS indexrelid, CAST(_table AS INT) AS indrelid, CAST(_width AS INT) AS indnatts,
   CAST(_width AS INT) AS indnkeyatts, _is_unique = 1 AS indisunique, _key_kind = 'p' AS indisprimary,
   false AS indisclustered, true AS indisvalid, true AS indimmediate, false AS indisreplident, _numbers AS indkey,
-  NULL AS indexprs, NULL AS indpred
+  false AS indnullsnotdistinct, NULL AS indexprs, NULL AS indpred
 FROM _pg_keys WHERE _key_kind <> 'f';
 
 CREATE VIEW pg_constraint AS
@@ -70,7 +70,8 @@ CREATE VIEW pg_am AS SELECT 2 AS oid, 'sqlite' AS amname UNION ALL SELECT 403, '
 
 CREATE VIEW pg_database AS
 SELECT 1 AS oid, current_database() AS datname, 10 AS datdba, 6 AS encoding, 'C' AS datcollate, 'C' AS datctype,
-  false AS datistemplate, true AS datallowconn, -1 AS datconnlimit, NULL AS datacl;
+  false AS datistemplate, true AS datallowconn, -1 AS datconnlimit, 'c' AS datlocprovider,
+  NULL AS daticulocale, NULL AS datacl;
 
 CREATE VIEW pg_roles AS
 SELECT 10 AS oid, current_user AS rolname, false AS rolsuper, true AS rolinherit, false AS rolcreaterole,

@@ -210,6 +210,13 @@ impl Settings {
                 "{what} is not supported in this statement"
             )))
         };
+        if let Some(name) = self
+            .get("default_text_search_config")
+            .filter(|_| plan.searches_english)
+            && !matches!(name.trim_start_matches("pg_catalog."), "english" | "")
+        {
+            return refuse(&format!("the default_text_search_config {name}"));
+        }
         let mut styles = Styles::default();
         if plan.formats_intervals || has(Base::Interval, true) || has(Base::Interval, false) {
             match self.get("intervalstyle").unwrap_or_default() {

@@ -12,7 +12,7 @@ use crate::values::parse_boolean;
 use std::time::Duration;
 
 /// The version whose catalog is emulated. Clients choose their catalog queries by it.
-const SERVER_VERSION: &str = concat!("14.0 (Orion ", env!("CARGO_PKG_VERSION"), ")");
+const SERVER_VERSION: &str = concat!("15.0 (Orion ", env!("CARGO_PKG_VERSION"), ")");
 
 /// Settings that SET can only give the value that they have.
 pub(super) const FIXED: [(&str, &str); 11] = [
@@ -25,19 +25,18 @@ pub(super) const FIXED: [(&str, &str); 11] = [
     ("max_index_keys", "32"),
     ("server_encoding", "UTF8"),
     ("server_version", SERVER_VERSION),
-    ("server_version_num", "140000"),
+    ("server_version_num", "150000"),
     ("standard_conforming_strings", "on"),
 ];
 
 /// Settings whose other values would change results in PostgreSQL, and are not supported.
-pub(super) const DEFAULT_ONLY: [(&str, &str); 10] = [
+pub(super) const DEFAULT_ONLY: [(&str, &str); 9] = [
     ("array_nulls", "on"),
     ("backslash_quote", "safe_encoding"),
     ("default_table_access_method", "heap"),
     ("default_with_oids", "off"),
     ("exit_on_error", "off"),
     ("quote_all_identifiers", "off"),
-    ("restrict_nonsystem_relation_kind", ""),
     ("session_replication_role", "origin"),
     ("timezone_abbreviations", "Default"),
     ("transform_null_equals", "off"),
@@ -52,6 +51,7 @@ const INERT: &str = "application_name backend_flush_after check_function_bodies 
     icu_validation_level idle_* io_combine_limit jit* lc_messages lc_monetary lc_numeric lc_time log_* \
     maintenance_io_concurrency max_parallel_* max_stack_depth md5_password_warnings min_parallel_* \
     parallel_leader_participation password_encryption plan_cache_mode recursive_worktable_factor row_security \
+    restrict_nonsystem_relation_kind \
     scram_iterations ssl_renegotiation_limit stats_fetch_consistency synchronize_seqscans synchronous_commit tcp_* \
     temp_* trace_* track_* *transaction_deferrable transaction_timeout vacuum_* wal_* *work_mem xmlbinary xmloption";
 
@@ -111,7 +111,7 @@ pub(super) fn normalized(name: &str, value: &str) -> Result<String, Error> {
         DIALECT if matches!(&*lower, "postgres" | "sqlite") => &lower,
         DIALECT => return Err(invalid("postgres or sqlite")),
         "datestyle" if lower.contains("iso") => "ISO, MDY",
-        "datestyle" => return Err(invalid("ISO")),
+        "datestyle" => return Err(unsupported()),
         // An application with a schema for each tenant must not have them share their tables.
         "search_path" => {
             let mut schemas = lower.split(',').map(|schema| schema.trim_matches([' ', '"']));

@@ -36,7 +36,8 @@ pub(crate) enum Command {
     Execute(String, Vec<String>),
     /// FETCH or MOVE, with its tag.
     Fetch(&'static str, String, usize),
-    Begin(Modes, Lock),
+    /// It ends with its tag.
+    Begin(Modes, Lock, &'static str),
     Commit,
     Rollback,
     /// This and the next two hold a quoted name.
@@ -96,7 +97,7 @@ impl Command {
             Command::Execute(..) => "EXECUTE",
             Command::Fetch(tag, ..) => tag,
             Command::Close(_) => "CLOSE CURSOR",
-            Command::Begin(..) => "BEGIN",
+            Command::Begin(.., tag) => tag,
             Command::Commit => "COMMIT",
             Command::Rollback | Command::RollbackTo(_) => "ROLLBACK",
             Command::Savepoint(_) => "SAVEPOINT",
@@ -155,7 +156,8 @@ pub(super) fn parse(
     };
     let (keyword, rest) = (first.text.to_ascii_uppercase(), &mut rest);
     let command = match keyword.as_str() {
-        "BEGIN" | "START" => begin(rest),
+        "BEGIN" => begin(rest, "BEGIN"),
+        "START" => begin(rest, "START TRANSACTION"),
         "COMMIT" | "END" => {
             skip(rest, &["WORK", "TRANSACTION"]);
             Command::Commit
@@ -269,7 +271,7 @@ fn skip(rest: &mut &[Node<'_>], words: &[&str]) -> bool {
 }
 
 /// Accepts the forms of both PostgreSQL and SQLite.
-fn begin(rest: &mut &[Node<'_>]) -> Command {
+fn begin(rest: &mut &[Node<'_>], tag: &'static str) -> Command {
     let lock = if skip(rest, &["IMMEDIATE", "EXCLUSIVE"]) {
         Lock::Immediate
     } else {
@@ -280,7 +282,7 @@ fn begin(rest: &mut &[Node<'_>]) -> Command {
     let mut modes = modes(rest);
     // SQLite's keyword asks for SQLite's isolation.
     modes.is_serializable = modes.is_serializable.or(is_deferred.then_some(true));
-    Command::Begin(modes, lock)
+    Command::Begin(modes, lock, tag)
 }
 
 fn modes(rest: &mut &[Node<'_>]) -> Modes {

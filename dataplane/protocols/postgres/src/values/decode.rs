@@ -1,10 +1,10 @@
 //! Converts a parameter to a SQLite value.
 
-use super::{Format, Kind, from_text, instant, numeric};
+use super::{Format, Kind, from_text, instant};
 use crate::error::{Error, state};
-use bytes::Bytes;
 use chrono::{NaiveDate, NaiveDateTime, NaiveTime};
 use orion_api::Value;
+use orion_sql_types::Base;
 use postgres_types::{FromSql, Type};
 use uuid::Uuid;
 
@@ -87,7 +87,7 @@ pub(crate) fn textual(text: &str, kind: Kind) -> Option<Value> {
         Kind::Integer if matches!(text, "true" | "false") => textual(text, Kind::Boolean),
         Kind::Integer => text.trim().parse().ok().map(Value::Integer).or_else(real),
         Kind::Float => real(),
-        Kind::Numeric => numeric::value(text.trim()),
+        Kind::Numeric => number(text.trim()),
         Kind::Boolean => parse_boolean(text).map(|is_true| Value::Integer(is_true.into())),
         Kind::Bytes => from_text::<Vec<u8>>(text, &Type::BYTEA).map(|bytes| Value::Blob(bytes.into())),
         // Drivers spell these in several ways, and SQLite compares them as text.
@@ -101,29 +101,50 @@ pub(crate) fn textual(text: &str, kind: Kind) -> Option<Value> {
     }
 }
 
-fn binary(bytes: &[u8], kind: Kind, of: &Type) -> Option<Value> {
-    fn read<'a, T: FromSql<'a>>(of: &Type, bytes: &'a [u8]) -> Option<T> {
-        T::from_sql(of, bytes).ok()
+/// Converts a decimal number. One with more digits than a float keeps stays text, so a TEXT column stores it
+/// exactly.
+pub(super) fn number(decimal: &str) -> Option<Value> {
+    if let Ok(integer) = decimal.parse() {
+        return Some(Value::Integer(integer));
     }
-    Some(match kind {
-        Kind::Integer => Value::Integer(match bytes.len() {
-            2 => read::<i16>(of, bytes)?.into(),
-            4 if *of == Type::OID => read::<u32>(of, bytes)?.into(),
-            4 => read::<i32>(of, bytes)?.into(),
-            _ => read(of, bytes)?,
-        }),
-        Kind::Float if bytes.len() == 4 => Value::Real(read::<f32>(of, bytes)?.into()),
-        Kind::Float => Value::Real(read(of, bytes)?),
-        Kind::Boolean => Value::Integer(read::<bool>(of, bytes)?.into()),
-        Kind::Numeric => numeric::value(&numeric::decode(bytes)?)?,
-        Kind::Bytes => Value::Blob(Bytes::copy_from_slice(bytes)),
-        // The first byte is the format's version.
-        Kind::Json if *of == Type::JSONB => Value::Text(read(of, bytes.strip_prefix(&[1])?)?),
-        Kind::Json | Kind::Text => Value::Text(read(of, bytes)?),
+    let real = decimal.parse().ok()?;
+    let digits = decimal
+        .trim_matches(['-', '0', '.'])
+        .bytes()
+        .filter(u8::is_ascii_digit)
+        .count();
+    Some(
+        match digits <= f64::DIGITS as usize || f64::to_string(&real) == decimal {
+            true => Value::Real(real),
+            false => Value::Text(decimal.to_owned()),
+        },
+    )
+}
+
+fn binary(bytes: &[u8], kind: Kind, of: &Type) -> Option<Value> {
+    fn read<'a, T: FromSql<'a> + ToString>(of: &Type, bytes: &'a [u8]) -> Option<Value> {
+        Some(Value::Text(T::from_sql(of, bytes).ok()?.to_string()))
+    }
+    // A client may send a number of another size than the described one.
+    let base = match (kind, bytes.len()) {
+        (Kind::Integer, 2) => Base::Int2,
+        (Kind::Integer, 4) if *of == Type::OID => Base::Oid,
+        (Kind::Integer, 4) => Base::Int4,
+        (Kind::Float, 4) => Base::Float4,
+        // SQLite keeps the text of JSON as it is. The first byte is the format's version.
+        (Kind::Json, _) if *of == Type::JSONB => return read::<&str>(of, bytes.strip_prefix(&[1])?),
+        (Kind::Json | Kind::Text, _) => return read::<&str>(of, bytes),
         // Both count from the same epoch, so the second becomes a time in UTC, like CURRENT_TIMESTAMP.
-        Kind::Timestamp | Kind::TimestampTz => Value::Text(read::<NaiveDateTime>(of, bytes)?.to_string()),
-        Kind::Date => Value::Text(read::<NaiveDate>(of, bytes)?.to_string()),
-        Kind::Time => Value::Text(read::<NaiveTime>(of, bytes)?.to_string()),
-        Kind::Uuid => Value::Text(read::<Uuid>(of, bytes)?.to_string()),
-    })
+        (Kind::Timestamp | Kind::TimestampTz, _) => return read::<NaiveDateTime>(of, bytes),
+        (Kind::Date, _) => return read::<NaiveDate>(of, bytes),
+        (Kind::Time, _) => return read::<NaiveTime>(of, bytes),
+        _ => kind.ty().base,
+    };
+    match orion_sql_types::binary::input(bytes, base.ty()) {
+        Ok(Value::Text(decimal)) if kind == Kind::Numeric => number(&decimal),
+        Err(error) if kind == Kind::Float && error.state == state::FEATURE_NOT_SUPPORTED => {
+            Some(Value::Real(f64::NAN))
+        }
+        value => value.ok(),
+    }
 }

@@ -1,11 +1,11 @@
 //! The PostgreSQL types that clients see, and their conversion from and to SQLite's values.
 //!
 //! Booleans are stored as 0 and 1. Dates, times, UUIDs and JSON are stored as the text that SQLite's own
-//! functions understand.
+//! functions understand. The formats of the wire are those of `orion-sql-types`, except for times and for the text
+//! of floats.
 
 mod decode;
 mod encode;
-mod numeric;
 #[cfg(test)]
 mod tests;
 
@@ -15,6 +15,7 @@ pub(crate) use encode::{encode, fits};
 use crate::error::{Error, state};
 use chrono::{DateTime, FixedOffset, NaiveDateTime};
 use orion_api::Value;
+use orion_sql_types::Base;
 use pgwire::types::FromSqlText;
 use pgwire::types::format::FormatOptions;
 use postgres_types::Type;
@@ -39,68 +40,34 @@ pub(crate) enum Kind {
     Uuid,
 }
 
-/// How PostgreSQL and SQLite name a [`Kind`].
-pub(crate) struct TypeInfo {
-    pub kind: Kind,
-    pub oid: u32,
-    /// The size of a value, or -1 if it varies.
-    pub length: i16,
-    pub sql_name: &'static str,
-    /// A declared type has the first kind of which it contains one of these.
-    pub patterns: &'static [&'static str],
-}
-
-/// The first four follow SQLite's rules for column affinity.
-pub(crate) static TYPES: [TypeInfo; 12] = [
-    info(Kind::Integer, 20, 8, "bigint", &["INT"]),
-    info(Kind::Text, 25, -1, "text", &["TEXT", "CHAR", "CLOB"]),
-    info(Kind::Bytes, 17, -1, "bytea", &["BLOB", "BYTEA"]),
-    info(Kind::Float, 701, 8, "double precision", &["REAL", "FLOA", "DOUB"]),
-    info(Kind::Boolean, 16, 1, "boolean", &["BOOL"]),
-    info(Kind::Numeric, 1700, -1, "numeric", &["NUMERIC", "DECIMAL"]),
-    info(
+/// Each kind with its type. A declared type has the first kind of which it contains one of the words. The first
+/// four follow SQLite's rules for column affinity.
+pub(crate) static TYPES: [(Kind, Base, &[&str]); 12] = [
+    (Kind::Integer, Base::Int8, &["INT"]),
+    (Kind::Text, Base::Text, &["TEXT", "CHAR", "CLOB"]),
+    (Kind::Bytes, Base::Bytea, &["BLOB", "BYTEA"]),
+    (Kind::Float, Base::Float8, &["REAL", "FLOA", "DOUB"]),
+    (Kind::Boolean, Base::Bool, &["BOOL"]),
+    (Kind::Numeric, Base::Numeric, &["NUMERIC", "DECIMAL"]),
+    (
         Kind::TimestampTz,
-        1184,
-        8,
-        "timestamp with time zone",
+        Base::Timestamptz,
         &["TIMESTAMPTZ", "TIMESTAMP WITH TIME"],
     ),
-    info(
-        Kind::Timestamp,
-        1114,
-        8,
-        "timestamp without time zone",
-        &["TIMESTAMP", "DATETIME"],
-    ),
-    info(Kind::Date, 1082, 4, "date", &["DATE"]),
-    info(Kind::Time, 1083, 8, "time without time zone", &["TIME"]),
-    info(Kind::Json, 114, -1, "json", &["JSON"]),
-    info(Kind::Uuid, 2950, 16, "uuid", &["UUID"]),
+    (Kind::Timestamp, Base::Timestamp, &["TIMESTAMP", "DATETIME"]),
+    (Kind::Date, Base::Date, &["DATE"]),
+    (Kind::Time, Base::Time, &["TIME"]),
+    (Kind::Json, Base::Json, &["JSON"]),
+    (Kind::Uuid, Base::Uuid, &["UUID"]),
 ];
 
-const fn info(
-    kind: Kind,
-    oid: u32,
-    length: i16,
-    sql_name: &'static str,
-    patterns: &'static [&'static str],
-) -> TypeInfo {
-    TypeInfo {
-        kind,
-        oid,
-        length,
-        sql_name,
-        patterns,
-    }
-}
-
 impl Kind {
-    pub fn info(self) -> &'static TypeInfo {
-        &TYPES[self as usize]
+    pub fn ty(self) -> orion_sql_types::Type {
+        TYPES[self as usize].1.ty()
     }
 
     pub fn postgres_type(self) -> Type {
-        Type::from_oid(self.info().oid).unwrap_or(Type::TEXT)
+        Type::from_oid(self.ty().oid()).unwrap_or(Type::TEXT)
     }
 
     /// The kind of a type name in CREATE TABLE or in a cast.
@@ -112,8 +79,8 @@ impl Kind {
         }
         let found = TYPES
             .iter()
-            .find(|info| info.patterns.iter().any(|pattern| name.contains(pattern)));
-        found.map(|info| info.kind)
+            .find(|(.., words)| words.iter().any(|word| name.contains(word)));
+        found.map(|(kind, ..)| *kind)
     }
 
     pub fn of_type(declared: &Type) -> Option<Kind> {
@@ -124,8 +91,8 @@ impl Kind {
             Type::JSONB => Some(Kind::Json),
             _ => TYPES
                 .iter()
-                .find(|info| info.oid == declared.oid())
-                .map(|info| info.kind),
+                .map(|(kind, ..)| *kind)
+                .find(|kind| kind.ty().oid() == declared.oid()),
         }
     }
 

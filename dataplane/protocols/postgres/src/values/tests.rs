@@ -37,9 +37,9 @@ fn arbitrary_bytes_are_a_value_of_the_type_or_a_data_error() {
         let bytes = Vec::from_iter(
             (0..random.random_range(0..17)).map(|_| [0, 1, 0x7f, 0x80, 0xff][random.random_range(0..5)]),
         );
-        for info in &TYPES {
-            match decode(&bytes, ParameterType::Inferred(info.kind), Format::Binary) {
-                Ok(value) => assert!(info.kind == Kind::Json || fits(&value, info.kind), "{value:?}"),
+        for (kind, ..) in TYPES {
+            match decode(&bytes, ParameterType::Inferred(kind), Format::Binary) {
+                Ok(value) => assert!(kind == Kind::Json || fits(&value, kind), "{value:?}"),
                 Err(error) => assert!(error.state.starts_with("22"), "{error:?}"),
             }
         }
@@ -48,7 +48,7 @@ fn arbitrary_bytes_are_a_value_of_the_type_or_a_data_error() {
 
 #[test]
 fn a_column_gets_a_type_that_loses_nothing() {
-    assert!(TYPES.iter().all(|info| info.kind.info().oid == info.oid));
+    assert!(TYPES.iter().all(|(kind, base, _)| kind.ty() == base.ty()));
     let text = |text: &str| Value::Text(text.to_owned());
     for (values, kind) in [
         ([Value::Null, Value::Integer(1)], Kind::Integer),
@@ -60,5 +60,5 @@ fn a_column_gets_a_type_that_loses_nothing() {
     }
     assert!(!fits(&Value::Integer(2), Kind::Boolean) && !fits(&text("2024-01-01 10:00:00"), Kind::Date));
     let long = "0.12345678901234567890123";
-    assert_eq!(numeric::value(long), Some(text(long)));
+    assert_eq!(decode::number(long), Some(text(long)));
 }

@@ -44,7 +44,7 @@ pub(super) struct Lines {
     pub(super) decoder: Option<Decoder>,
 }
 
-fn truncated(how: impl std::fmt::Display) -> String {
+pub(super) fn truncated(how: impl std::fmt::Display) -> String {
     format!("the dump is truncated: {how}\nhelp: make or copy the dump again")
 }
 

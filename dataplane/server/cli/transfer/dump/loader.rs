@@ -1,6 +1,6 @@
 //! Runs the statements of a dump, and goes on after those that fail, so that one run finds all of them.
 
-use super::lines::Lines;
+use super::lines::{Lines, truncated};
 use super::report::{Cause, Report};
 use super::statement::{Kind, Statement};
 use super::{Outcome, Shell, failure};
@@ -55,6 +55,9 @@ impl<S: Shell> Loader<S> {
                 }
             }
         }
+        // Even the dump of an empty database has settings.
+        let has_statements = self.source.is_some() || !self.postponed.is_empty();
+        ensure!(has_statements, truncated("it has no statement"));
         self.commit_rows().await?;
         self.run_postponed().await?;
         // A dump may have turned autocommit off.
@@ -79,6 +82,11 @@ impl<S: Shell> Loader<S> {
 
     /// The consecutive statements that fill one table share a transaction.
     async fn insert(&mut self, mut rows: Statement) -> anyhow::Result<()> {
+        ensure!(
+            self.source.is_some(),
+            "line {}: it has rows, but no table for them\nhelp: make the dump with its schema",
+            rows.line
+        );
         if self.unfilled.contains(&rows.table) {
             return Ok(());
         }

@@ -7,9 +7,8 @@ const OBJECTS: &str = "MATERIALIZED VIEW,FOREIGN TABLE,FOREIGN DATA WRAPPER,EVEN
     FUNCTION,PROCEDURE,AGGREGATE,TRIGGER,SCHEMA,EXTENSION,RULE,POLICY,COLLATION,OPERATOR,CAST,EVENT,PUBLICATION,\
     SUBSCRIPTION,STATISTICS,SERVER,LANGUAGE,COLUMN,CONSTRAINT,DATABASE,ROLE,USER,TABLESPACE";
 
-/// The settings that decide what the values of a dump mean.
-const NOTATIONS: &str =
-    "client_encoding standard_conforming_strings datestyle intervalstyle timezone time_zone NAMES";
+/// The settings that decide what the values and the names of a dump mean.
+const NOTATIONS: &str = "client_encoding standard_conforming_strings datestyle intervalstyle timezone time_zone NAMES search_path";
 
 /// The lexemes that are kept of a statement which writes rows.
 const HEAD_LEXEMES: usize = 16;
@@ -25,7 +24,7 @@ pub(super) enum Kind {
     /// It selects a database of the source.
     Database,
     Setting,
-    /// A setting without which values would be misread.
+    /// A setting without which values or names would be misread.
     Notation,
     Drop,
     Table,

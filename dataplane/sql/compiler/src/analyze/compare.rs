@@ -47,6 +47,13 @@ pub(crate) fn key(value: &Typed) -> Result<Sql> {
         ));
     }
     if let Some(members) = &value.members {
+        if value.ty.traits.name == Some(Name::Set) {
+            let members = crate::sql::string(&serde_json::json!(**members).to_string());
+            return Ok(crate::tree::call(
+                "_my__bits text text int8",
+                [value.sql.clone(), sql!("{}", members)],
+            ));
+        }
         let branch =
             |(member, number): (&String, usize)| sql!(" WHEN {} THEN {}", crate::sql::string(member), number);
         return Ok(sql!(
@@ -70,7 +77,7 @@ pub(crate) fn keys(values: &[Typed]) -> Result<Vec<Sql>> {
 
 /// A term of ORDER BY. PostgreSQL sorts NULL after all values, and SQLite and MySQL before them.
 pub(crate) fn sort_term(value: &Typed, order: &OrderByExpr, dialect: Dialect) -> Result<Option<Sql>> {
-    if value.ty.traits.name == Some(Name::Enum) && value.members.is_none() {
+    if value.ty.traits.name.is_some_and(Name::has_members) && value.members.is_none() {
         return Err(Error::unsupported(
             "sorting by an enum that is a column of a view",
         ));

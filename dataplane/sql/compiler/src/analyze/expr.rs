@@ -195,11 +195,11 @@ impl Analyzer<'_> {
             } => {
                 let mut value = repeatable(self.expr(expr)?, "BETWEEN")?;
                 let mut bounds = [self.expr(low)?, self.expr(high)?];
-                self.dialect.align(&mut value, &mut bounds);
+                self.dialect.align(self, "BETWEEN", &mut value, &mut bounds)?;
                 let [low, high] = bounds;
                 let (above, below) = (
-                    self.compare(">=", value.clone(), low)?,
-                    self.compare("<=", value, high)?,
+                    self.dialect.listed_comparison(self, ">=", value.clone(), low)?,
+                    self.dialect.listed_comparison(self, "<=", value, high)?,
                 );
                 Ok(not(
                     Typed::boolean(sql!("({} AND {})", above.sql, below.sql)),
@@ -224,6 +224,15 @@ impl Analyzer<'_> {
                 let (left, rows) = (self.expr(expr)?, self.query(query)?);
                 Ok(not(self.in_rows(left, rows)?, *negated))
             }
+            // The parser reads ALL as the name of a function.
+            Expr::Like { negated, expr: value, pattern, escape_char: None, .. } | Expr::ILike { negated, expr: value, pattern, escape_char: None, .. }
+                if let Expr::Function(call) = &**pattern
+                    && call.name.to_string().eq_ignore_ascii_case("all")
+                    && let ast::FunctionArguments::List(list) = &call.args
+                    && let [patterns] = crate::postgres::call::plain_arguments(&list.args)?[..] =>
+            {
+                self.quantified(value, &like_operator(expr, *negated), patterns, true)
+            }
             Expr::Like {
                 negated,
                 any: true,
@@ -238,17 +247,7 @@ impl Analyzer<'_> {
                 pattern,
                 escape_char: None,
             } => {
-                let star = if matches!(expr, Expr::ILike { .. }) {
-                    "*"
-                } else {
-                    ""
-                };
-                self.quantified(
-                    value,
-                    &format!("{}~~{star}", if *negated { "!" } else { "" }),
-                    pattern,
-                    false,
-                )
+                self.quantified(value, &like_operator(expr, *negated), pattern, false)
             }
             Expr::Like {
                 negated,
@@ -372,7 +371,7 @@ impl Analyzer<'_> {
     }
 
     fn number(&mut self, digits: &str) -> Result<Typed> {
-        match digits.parse() {
+        match orion_sql_types::text::integer(digits) {
             Ok(integer) => Ok(Typed::integer(integer)),
             Err(_) => self.coerce(unknown(digits), Base::Numeric.ty(), Context::Explicit),
         }
@@ -507,13 +506,16 @@ impl Analyzer<'_> {
         let mut compared = Vec::new();
         if let Some(operand) = operand.as_mut().filter(|_| self.rules().types_literals) {
             compared = self.exprs(branches.iter().map(|branch| &branch.condition))?;
-            self.dialect.align(operand, &mut compared);
+            self.dialect.align(self, "CASE", operand, &mut compared)?;
         }
         let mut compared = compared.into_iter();
         for branch in branches {
             let test = compared.next().map_or_else(|| self.expr(&branch.condition), Ok)?;
             tests.push(match &operand {
-                Some(operand) => self.compare("=", repeatable(operand.clone(), "CASE")?, test)?,
+                Some(operand) => {
+                    let operand = repeatable(operand.clone(), "CASE")?;
+                    self.dialect.listed_comparison(self, "=", operand, test)?
+                }
                 None => self.as_boolean(test, "CASE/WHEN")?,
             });
             results.push(self.expr(&branch.result)?);
@@ -570,8 +572,16 @@ impl Analyzer<'_> {
     }
 
     pub(crate) fn row<'e>(&mut self, items: impl Iterator<Item = &'e Expr>) -> Result<Typed> {
-        let fields = self
-            .exprs(items)?
+        let mut values = Vec::new();
+        for item in items {
+            match self.expr(item)? {
+                row if matches!(item, Expr::QualifiedWildcard(..)) => {
+                    values.extend(row.fields.into_iter().map(|field| field.value))
+                }
+                value => values.push(value),
+            }
+        }
+        let fields = values
             .into_iter()
             .zip(1..)
             .map(|(value, number)| Field::new(format!("f{number}"), value));
@@ -641,6 +651,10 @@ impl Analyzer<'_> {
                         .value
                         .clone()
                 }
+                AccessExpr::Subscript(Subscript::Index { index }) if value.ty.is(Base::Name) => {
+                    let index = self.expr(index)?;
+                    self.call("_letter", vec![value, index])?
+                }
                 AccessExpr::Subscript(Subscript::Index { index }) => {
                     let (index, element) = (self.expr(index)?, value.ty.element());
                     match value.ty.is(Base::Jsonb) {
@@ -675,6 +689,11 @@ impl Analyzer<'_> {
         }
         Ok(value)
     }
+}
+
+fn like_operator(expr: &Expr, is_negated: bool) -> String {
+    let star = if matches!(expr, Expr::ILike { .. }) { "*" } else { "" };
+    format!("{}~~{star}", if is_negated { "!" } else { "" })
 }
 
 /// A record passes the test if all its members do.

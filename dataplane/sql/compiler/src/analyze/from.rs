@@ -104,8 +104,8 @@ impl Analyzer<'_> {
         let mut left = self.scope().columns.split_off(start);
         let (mut tests, mut names) = (vec![sql!("1")], names.to_vec());
         if self.rules().joins_from_left {
-            if !matches!(keyword, "" | " LEFT") {
-                return Err(Error::unsupported("USING or NATURAL in a right join"));
+            if keyword == " RIGHT" {
+                std::mem::swap(&mut left, &mut right);
             }
             names.sort_by_key(|name| left.iter().position(|column| column.is_named(name)));
         }
@@ -300,7 +300,11 @@ impl Analyzer<'_> {
         is_numbered: bool,
         given: &Option<TableAlias>,
     ) -> Result<Source> {
-        let (arguments, alias) = (self.exprs(arguments)?, self.new_alias());
+        let alias = self.new_alias();
+        if let Some((sql, columns)) = self.record_rows(name, &arguments, given.as_ref(), &alias)? {
+            return Ok(named_rows(name, sql, columns, &alias, is_numbered, given));
+        }
+        let arguments = self.exprs(arguments)?;
         let is_whole = |value: &Typed| value.ty.base.is_integer() || value.ty.is(Base::Unknown);
         let kind = DEFINITIONS.get(name).map(|it| it[0].kind);
         let (sql, columns) = if name == "generate_series" && !is_numbered && arguments.iter().all(is_whole) {
@@ -319,6 +323,11 @@ impl Analyzer<'_> {
                 sql!("generate_series({})", list(arguments.iter().map(|it| &it.sql))),
                 vec![Field::new("", value)],
             )
+        } else if name == "regexp_matches" {
+            let texts = self.match_texts(arguments)?;
+            let text = self.of_element(sql!("({}.value ->> 0)", alias), Base::Text.ty());
+            let groups = self.coerce(text, texts.ty, orion_sql_types::cast::Context::Explicit)?;
+            (zipped(&[texts.sql]), vec![Field::new("", groups)])
         } else if kind == Some(Kind::Table) && !is_numbered {
             self.table_function(name, arguments, &alias)?
         } else if kind != Some(Kind::Rows) {
@@ -425,7 +434,7 @@ impl Analyzer<'_> {
             }
             (None, None) => {
                 let table = self.schema.table(path)?;
-                self.note_name(written, &table.name);
+                self.note_name(written, table.oid, &table.name);
                 return self.stored_table(table, name);
             }
         };

@@ -74,6 +74,10 @@ pub(crate) enum Origin {
     Parameter(usize),
     /// The oid of a table, and the position of its column.
     Column(u32, usize),
+    /// In MySQL's dialect, a branch of a CASE. It may have fewer decimal places than its type, or be only a date.
+    Branch,
+    /// In MySQL's dialect, a text that stands for a time or a weekday, and has the number of that.
+    TimeText,
 }
 
 impl Typed {

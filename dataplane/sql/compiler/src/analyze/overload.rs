@@ -71,15 +71,15 @@ pub(crate) static DEFINITIONS: LazyLock<BTreeMap<String, Vec<Definition>>> = Laz
     }
     let mut definitions = BTreeMap::<_, Vec<_>>::new();
     for (signature, kind, is_volatile, body) in all {
-        definitions
-            .entry(signature.name.clone())
-            .or_default()
-            .push(Definition {
-                signature,
-                kind,
-                is_volatile,
-                body,
-            });
+        let named = definitions.entry(signature.name.clone()).or_default();
+        // Stored views may still call the function that a definition here replaces.
+        named.retain(|own: &Definition| own.kind != Kind::Runtime || own.signature != signature);
+        named.push(Definition {
+            signature,
+            kind,
+            is_volatile,
+            body,
+        });
     }
     definitions
 });
@@ -220,7 +220,7 @@ pub(crate) fn choose(name: &str, types: &[Type]) -> Result<Choice> {
         (None, _) if types.iter().any(|ty| ty.is(Base::Dynamic)) => Err(super::compare::untyped()),
         (None, _) => Err(Error::new(
             state::UNDEFINED_FUNCTION,
-            format_args!("{} does not exist", described()),
+            format_args!("{} does not exist, or is not supported", described()),
         )),
     }
 }

@@ -94,7 +94,9 @@ pub(crate) fn columns_of(fields: &[Field], alias: &str, depth: usize) -> Vec<Fie
 
 /// Applies the names in `alias (a, b)`.
 pub(crate) fn rename(columns: &mut [Field], alias: &TableAlias, dialect: Dialect) -> Result<()> {
-    if alias.columns.len() > columns.len() || alias.columns.iter().any(|column| column.data_type.is_some()) {
+    // Only a function that returns records has made its columns from such a list.
+    let is_retyped = |(given, column): (&sqlparser::ast::TableAliasColumnDef, &Field)| given.data_type.is_some() && column.name != name_of(&given.name);
+    if alias.columns.len() > columns.len() || alias.columns.iter().zip(&*columns).any(is_retyped) {
         let message = format_args!(
             "\"{}\" has {} columns, which its list of names does not fit",
             alias.name,
@@ -339,7 +341,15 @@ impl Analyzer<'_> {
             .into_iter()
             .map(|column| self.unify(column, "VALUES"))
             .collect::<Result<Vec<_>>>()?;
-        let rows = (0..count).map(|row| sql!("({})", list(columns.iter().map(|column| &column[row].sql))));
+        // SQLite would name a column after that of an outer query.
+        let cell = |value: &Typed| {
+            if value.sql.facts().scopes == 0 {
+                value.sql.clone()
+            } else {
+                sql!("+{}", value)
+            }
+        };
+        let rows = (0..count).map(|row| sql!("({})", list(columns.iter().map(|column| cell(&column[row])))));
         let item = |(column, number): (&Vec<Typed>, usize)| {
             // SQLite takes the collation of a column from the first row.
             let collation = if column[0].sql.facts().has_collation {
@@ -371,10 +381,19 @@ impl Analyzer<'_> {
         let mut terms = Vec::new();
         for term in order {
             let index = super::select::named_item(&rows.items, &term.expr, "ORDER BY")?;
-            let index = index.ok_or_else(|| unsupported("after a set operation, ORDER BY", &term.expr))?;
-            terms.extend(sort_term(&rows.items[index].value, term, self.dialect)?);
+            let value = match index {
+                Some(index) => rows.items[index].value.clone(),
+                None if self.rules().sees_result_list => self.scoped(|this| {
+                    this.scope().columns.clone_from(&rows.items);
+                    this.expr(&term.expr)
+                })?,
+                None => return Err(unsupported("after a set operation, ORDER BY", &term.expr)),
+            };
+            terms.extend(sort_term(&value, term, self.dialect)?);
         }
-        rows.rest += &sql!(" ORDER BY {}", list(terms));
+        if !terms.is_empty() {
+            rows.rest += &sql!(" ORDER BY {}", list(terms));
+        }
         Ok(Rows {
             is_ordered: true,
             ..rows

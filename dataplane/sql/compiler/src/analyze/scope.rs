@@ -100,6 +100,8 @@ pub(crate) struct Scope {
     pub sets: Vec<Sql>,
     /// In MySQL's dialect, the text of each item of the result list.
     pub labels: Vec<String>,
+    /// In MySQL's dialect, the items so far that have an alias, which subqueries can use.
+    pub named_items: Vec<Field>,
     /// In MySQL's dialect, the result list, once HAVING and ORDER BY may use its names.
     pub items: Vec<Field>,
 }

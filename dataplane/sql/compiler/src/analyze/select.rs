@@ -94,7 +94,12 @@ impl Analyzer<'_> {
         self.scope().groups = groups.iter().map(|group| group.sql.clone()).collect();
 
         (self.scope().allows_aggregates, self.scope().allows_windows) = (true, true);
-        let mut items = self.items(&select.projection, select.from.is_empty())?;
+        // pg_dump changes a setting for each row of a query of the catalog.
+        let is_of_catalog = !self.plan.reads_tables
+            && !self.catalog.is_empty()
+            && select.distinct.is_none()
+            && order.is_empty();
+        let mut items = self.items(&select.projection, select.from.is_empty() || is_of_catalog)?;
         if self.rules().sees_result_list && (select.having.is_some() || !order.is_empty()) {
             self.scope().items = items.clone();
         }
@@ -105,10 +110,16 @@ impl Analyzer<'_> {
             .map(|it| self.condition(it, "HAVING"))
             .transpose()?;
         self.scope().allows_windows = true;
+        let is_one_row = groups.is_empty() && self.scope().aggregates > 0;
+        let uses = self.scope().uses.len();
         let sorts = order
             .iter()
             .map(|term| self.term(&mut items, &term.expr, "ORDER BY"))
             .collect::<Result<Vec<_>>>()?;
+        // MySQL ignores the order of a single row.
+        if is_one_row && self.rules().sees_result_list {
+            self.scope().uses.truncate(uses);
+        }
         let distinct_on = match &select.distinct {
             Some(Distinct::On(terms)) => terms
                 .iter()
@@ -191,10 +202,14 @@ impl Analyzer<'_> {
     /// A name in GROUP BY is first that of a column, and only then that of an item of the result list.
     fn groups(&mut self, terms: &[Expr], projection: &[SelectItem]) -> Result<Vec<Typed>> {
         let (mut groups, mut items) = (Vec::new(), None);
+        let sees_result_list = self.rules().sees_result_list;
         for term in terms {
             let scope = self.scope();
             let names_item = match term {
-                Expr::Identifier(name) => scope::only(&scope.columns, &name_of(name))?.is_none(),
+                Expr::Identifier(name) => match scope::only(&scope.columns, &name_of(name)) {
+                    Err(_) if sees_result_list => true,
+                    column => column?.is_none(),
+                },
                 term => matches!(term, Expr::Value(_) | Expr::Nested(_)),
             };
             if names_item && items.is_none() {
@@ -218,9 +233,10 @@ impl Analyzer<'_> {
 
     /// The value of a term that may name an item of the result list.
     fn term(&mut self, items: &mut [Field], expr: &Expr, clause: &str) -> Result<Typed> {
-        let is_null =
-            self.rules().sees_result_list && matches!(expr, Expr::Value(it) if it.value == ast::Value::Null);
-        let Some(index) = (if is_null {
+        let is_constant = self.rules().sees_result_list
+            && matches!(expr, Expr::Value(_))
+            && crate::mysql::analyze::position_in(expr).is_none();
+        let Some(index) = (if is_constant {
             None
         } else {
             named_item(items, expr, clause)?
@@ -318,11 +334,12 @@ impl Analyzer<'_> {
         rows.items
             .iter()
             .try_for_each(|item| check_ordered(item.value.ty))?;
-        if !self.modes.allows_ungrouped
-            && !sorts
-                .iter()
-                .all(|sort| rows.items.iter().any(|item| item.value.sql == sort.sql))
-        {
+        let items = Vec::from_iter(rows.items.iter().map(|item| &item.value.sql));
+        let is_selected = |sort: &Typed| match self.rules().sees_result_list {
+            true => self.modes.allows_ungrouped || sort.sql.is_made_of(&items),
+            false => items.contains(&&sort.sql),
+        };
+        if !sorts.iter().all(is_selected) {
             let message = "for SELECT DISTINCT, ORDER BY expressions must appear in select list";
             return Err(Error::new(state::INVALID_COLUMN_REFERENCE, message));
         }

@@ -60,9 +60,9 @@ impl Analyzer<'_> {
 
     pub(crate) fn note_type(&mut self, data_type: &DataType) {
         match data_type {
-            DataType::Array(ArrayElemTypeDef::SquareBracket(element, _) | ArrayElemTypeDef::Qualified(element, _)) => {
-                self.note_type(element)
-            }
+            DataType::Array(
+                ArrayElemTypeDef::SquareBracket(element, _) | ArrayElemTypeDef::Qualified(element, _),
+            ) => self.note_type(element),
             DataType::Custom(written, _) => {
                 let schema = self.schema;
                 if let Some((oid, name)) = schema

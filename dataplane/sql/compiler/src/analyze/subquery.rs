@@ -31,6 +31,10 @@ impl Analyzer<'_> {
     /// SQLite would take the first of several rows.
     pub(crate) fn scalar_subquery(&mut self, query: &Query) -> Result<Typed> {
         let rows = self.one_column(query)?;
+        self.only_value(&rows)
+    }
+
+    pub(crate) fn only_value(&self, rows: &Rows) -> Result<Typed> {
         let (sql, ty) = (rows.to_sql(), rows.items[0].value.ty);
         if rows.is_single || self.expansion.is_some() {
             return Ok(Typed::new(sql!("({})", sql), ty));

@@ -2,6 +2,7 @@
 //!
 //! The table has no alias in SQL, because SQLite's RETURNING knows it only by its name.
 
+use std::borrow::Cow;
 use super::query::with_clause;
 use super::scope::Relation;
 use super::{Analyzer, Field, Rows, Typed};
@@ -22,6 +23,10 @@ use sqlparser::ast::{
 
 pub(crate) fn is_default(expr: &Expr) -> bool {
     matches!(expr, Expr::Identifier(name) if name.quote_style.is_none() && name.value.eq_ignore_ascii_case("default"))
+}
+
+fn is_expression(name: &ast::Ident) -> bool {
+    name.quote_style == Some(crate::postgres::syntax::EXPRESSION_QUOTE)
 }
 
 pub(crate) fn position(table: &Table, name: &ObjectName) -> Result<usize> {
@@ -183,7 +188,8 @@ impl<'a> Analyzer<'a> {
         let value = match column.clause(&Rule::Default) {
             _ if column.numbering.is_some() => return self.dialect.number(self, None, table, column),
             None if column.is_required()
-                && let Some(sql) = self.dialect.implicit_default(self, column) =>
+                && let Some(sql) = self.dialect.implicit_default(self, column)
+                && (sql.is_ok() || !self.schema.has_row_trigger(table, "INSERT")) =>
             {
                 return sql;
             }
@@ -195,7 +201,16 @@ impl<'a> Analyzer<'a> {
                 Some(source) if !column.is_mysql() => self.apart_expr(source, None)?,
                 Some(source) => reader::read_in(self.dialect, source, |reader| self.expr(&reader.expr()?))?,
                 None if clause.is_volatile() => {
-                    return Ok(sql!("({})", clause.expression).at_least(Volatility::Volatile));
+                    let may_write = self
+                        .schema
+                        .routines()
+                        .any(|routine| self.schema.may_write(routine));
+                    let volatility = if may_write {
+                        Volatility::Writing
+                    } else {
+                        Volatility::Volatile
+                    };
+                    return Ok(sql!("({})", clause.expression).at_least(volatility));
                 }
                 None => return Ok(sql!("({})", clause.expression)),
             },
@@ -251,6 +266,7 @@ impl<'a> Analyzer<'a> {
                     .any(|value| matches!(value, Expr::QualifiedWildcard(..))) =>
             {
                 let rows: Vec<&[Expr]> = values.rows.iter().map(|row| &row.content[..]).collect();
+                self.plan.inserts_one_row = rows.len() == 1 && insert.on.is_none();
                 self.inserted_values(table, &mut positions, &rows, overrides)?
             }
             Some(query) => {
@@ -350,7 +366,8 @@ impl<'a> Analyzer<'a> {
         let mut add = |this: &mut Self, row: &[Expr]| {
             let mut values = Vec::with_capacity(positions.len());
             for (index, position) in positions.iter().enumerate() {
-                match row.get(index).filter(|expr| !is_default(expr)) {
+                let is_ignored = this.modes.ignores_generated && !is_stored(position);
+                match row.get(index).filter(|expr| !is_default(expr) && !is_ignored) {
                     Some(expr) => {
                         check_settable(&table.columns[*position], overrides)?;
                         let value = this.expr(expr)?;
@@ -410,6 +427,19 @@ impl<'a> Analyzer<'a> {
         Ok(sql!("SELECT * FROM {} WHERE 1", rows.to_subquery()))
     }
 
+    /// What an index on an expression stores.
+    pub(crate) fn index_key(&mut self, expr: &Expr) -> Result<Sql> {
+        let value = self.expr(expr)?;
+        let value = self.settled(value)?;
+        if value.sql.facts().volatility > Volatility::Immutable {
+            return Err(Error::new(state::INVALID_OBJECT_DEFINITION, "functions in index expression must be marked IMMUTABLE"));
+        }
+        match value.ty.base {
+            Base::Json | Base::Jsonb | Base::Enum => Ok(value.sql),
+            _ => super::key(&value),
+        }
+    }
+
     fn on_conflict(&mut self, table: &Table, name: &str, on: &OnInsert) -> Result<Sql> {
         let OnInsert::OnConflict(conflict) = on else {
             return Err(unsupported("the clause", on));
@@ -437,8 +467,20 @@ impl<'a> Analyzer<'a> {
                 };
                 sql!(" ({})", names(&columns.ok_or_else(missing)?))
             }
+            Some(ConflictTarget::Columns { columns, predicate }) if columns.iter().any(is_expression) => {
+                self.enter_target(table, name)?;
+                let mut parts = Vec::new();
+                for column in columns {
+                    parts.push(match is_expression(column) {
+                        true => reader::read(&column.value, |reader| self.index_key(&reader.expr()?))?,
+                        false => quoted(&name_of(column)).sql(),
+                    });
+                }
+                sql!(" ({}){}", list(parts), self.filter(predicate.as_ref())?)
+            }
             Some(ConflictTarget::Columns { columns, predicate }) => {
-                let columns: Vec<String> = columns.iter().map(name_of).collect();
+                let mut columns: Vec<String> = columns.iter().map(name_of).collect();
+                columns.dedup();
                 if let Some(missing) = columns.iter().find(|column| table.position(column).is_none()) {
                     return Err(no_column(table, missing));
                 }
@@ -478,6 +520,15 @@ impl<'a> Analyzer<'a> {
             self.assignments(table, &update.assignments)?,
             self.filter(update.selection.as_ref())?,
         );
+        // SQLite would not notice that the routine has changed the row, and would damage its indexes.
+        let writes = [&assignments, &filter]
+            .iter()
+            .any(|sql| sql.facts().volatility == Volatility::Writing);
+        if writes && self.plan.writes_by_routine {
+            return Err(Error::unsupported(
+                "a function that writes in ON CONFLICT DO UPDATE",
+            ));
+        }
         Ok(sql!(
             " ON CONFLICT{} DO UPDATE SET {}{}",
             target,
@@ -486,13 +537,26 @@ impl<'a> Analyzer<'a> {
         ))
     }
 
+    fn is_repeatable(&mut self, query: &ast::Query, columns: usize) -> Result<bool> {
+        let rows = self.query(query)?;
+        Ok(rows.items.len() == columns && !rows.to_sql().is_volatile())
+    }
+
     fn assignments(&mut self, table: &Table, assignments: &[Assignment]) -> Result<Sql> {
         let mut pairs = Vec::new();
         for assignment in assignments {
             match (&assignment.target, &assignment.value) {
-                (AssignmentTarget::ColumnName(name), expr) => pairs.push((name, expr)),
+                (AssignmentTarget::ColumnName(name), expr) => pairs.push((name, Cow::Borrowed(expr))),
                 (AssignmentTarget::Tuple(names), Expr::Tuple(exprs)) if names.len() == exprs.len() => {
-                    pairs.extend(names.iter().zip(exprs))
+                    pairs.extend(names.iter().zip(exprs.iter().map(Cow::Borrowed)))
+                }
+                // Each column gets a subquery of its own, so they must all find the same row.
+                (AssignmentTarget::Tuple(names), Expr::Subquery(query)) if self.is_repeatable(query, names.len())? => {
+                    let columns = crate::sql::list((0..names.len()).map(|index| format!("_{index}")));
+                    for (index, name) in names.iter().enumerate() {
+                        let text = format!("(SELECT _{index} FROM ({query}) AS _row ({columns}))");
+                        pairs.push((name, Cow::Owned(reader::read(&text, Reader::expr)?)));
+                    }
                 }
                 _ => return Err(unsupported("the assignment", assignment)),
             }
@@ -503,7 +567,7 @@ impl<'a> Analyzer<'a> {
             .collect::<Result<Vec<_>>>()?;
         check_once(table, &positions)?;
         let mut sql = Vec::new();
-        for (position, (_, expr)) in positions.into_iter().zip(pairs) {
+        for (position, (_, expr)) in positions.into_iter().zip(&pairs) {
             let column = &table.columns[position];
             let value = match is_default(expr) {
                 true if column.numbering.is_some() => {

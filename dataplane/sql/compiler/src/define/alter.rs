@@ -5,10 +5,20 @@ use super::constraints::Constraint;
 use super::{Change, Draft};
 use crate::postgres::define::sequences::Options;
 use crate::reader::{self, Reader};
+use crate::schema::tokens::note;
 use crate::schema::{Clause, Numbering, Role, Rule, no_column};
 use crate::sql::quoted;
 use orion_sql_types::{Error, Result, cast, state};
 use sqlparser::ast::{Expr, Ident};
+
+/// The words after SET STORAGE, with their letters in the catalog.
+const STORAGES: [(&str, Option<char>); 5] = [
+    ("PLAIN", Some('p')),
+    ("MAIN", Some('m')),
+    ("EXTERNAL", Some('e')),
+    ("EXTENDED", Some('x')),
+    ("DEFAULT", None),
+];
 
 impl Change<'_> {
     pub(crate) fn alter_table(&mut self, reader: &mut Reader) -> Result<&'static str> {
@@ -61,8 +71,12 @@ impl Change<'_> {
             self.detach_triggers(&draft.table.name);
             return self.switch_triggers(reader, &draft.table.name, verb.starts_with("DISABLE"));
         }
+        if self.declare_storage(reader, &draft.table)? {
+            return Ok(());
+        }
         if reader.take("VALIDATE CONSTRAINT") {
             let name = reader.name()?;
+            self.set_comment(&draft.table.name, format!("unvalidated {name}"), None);
             return self
                 .clause_named(&draft, &name)
                 .map(drop)
@@ -72,9 +86,20 @@ impl Change<'_> {
             .take_any(&["ADD", "DROP CONSTRAINT", "DROP", "ALTER", "OWNER TO"])
             .ok_or_else(|| reader.unexpected())?;
         if verb == "ADD" && Constraint::starts(reader) {
+            let before = draft.table.clone();
             self.constrain(&mut draft, Constraint::read_named(reader)?)?;
             // The rows are checked all the same.
-            reader.take("NOT VALID");
+            if reader.take("NOT VALID") {
+                let added = draft
+                    .table
+                    .clauses()
+                    .find(|clause| before.clauses().all(|old| old != *clause));
+                let key = format!(
+                    "unvalidated {}",
+                    added.and_then(|clause| clause.name.clone()).unwrap_or_default()
+                );
+                self.set_comment(&before.name, key, Some("NOT VALID".to_owned()));
+            }
             return self.redefine(draft);
         }
         reader.take("COLUMN");
@@ -158,8 +183,18 @@ impl Change<'_> {
         match action {
             "SET DATA TYPE" | "TYPE" => return self.change_type(reader, draft, position),
             "SET DEFAULT" | "DROP DEFAULT" if is_identity => return Err(invalid("is an identity column")),
-            "SET STATISTICS" => return reader.integer().map(drop),
-            "SET STORAGE" => return reader.name().map(drop),
+            "SET STATISTICS" => {
+                column.extras.statistics = Some(reader.integer()?).filter(|target| *target >= 0)
+            }
+            "SET STORAGE" => {
+                let word = reader
+                    .take_any(&STORAGES.map(|(word, _)| word))
+                    .ok_or_else(|| reader.unexpected())?;
+                column.extras.storage = STORAGES
+                    .into_iter()
+                    .find(|(own, _)| *own == word)
+                    .and_then(|(_, letter)| letter);
+            }
             // The sequence outlives the default.
             "SET DEFAULT" | "DROP DEFAULT" if numbering.is_some() && column.is_own => {
                 let (name, default) = (
@@ -269,7 +304,8 @@ impl Change<'_> {
             domain,
             ..old.extras.clone()
         };
-        collation(reader)?;
+        column.extras.collation = collation(reader)?.unwrap_or_default();
+        column.extras.storage = None;
         let using = reader.take("USING").then(|| reader.expr()).transpose()?;
         if let Some(view) = self.views_on(&draft.table.name, Some(&old.name)).first() {
             return Err(Error::unsupported(format_args!(
@@ -323,7 +359,9 @@ impl Change<'_> {
         if reader.take("TO") {
             let name = self.schema.beside(&table, &reader.name()?);
             self.check_free(&name, draft.table.is_temporary)?;
+            let (before, views) = (self.schema.clone(), self.views_on(&table, None));
             self.rename_table(&table, &name);
+            self.rename_in_views(&before, &views, &table, &name);
             return Ok(());
         }
         let is_constraint = reader.take_any(&["CONSTRAINT", "COLUMN"]) == Some("CONSTRAINT");
@@ -340,17 +378,11 @@ impl Change<'_> {
         // SQLite renames the column in the expressions, but not in the notes with their sources.
         let renamed = |source: &str| reader::renamed(source, &old, &new);
         for column in &mut draft.table.columns {
-            for clause in column
-                .clauses
-                .iter_mut()
-                .filter(|clause| clause.rule == Rule::Check && clause.mentions(&old))
-            {
+            for clause in column.clauses.iter_mut().filter(|clause| {
+                matches!(clause.rule, Rule::Check | Rule::Generated) && clause.mentions(&old)
+            }) {
                 if let Some(source) = &clause.source {
-                    let body = format!(
-                        "CHECK {} {}",
-                        crate::schema::tokens::note(&renamed(source)),
-                        clause.expression
-                    );
+                    let body = clause.body.replacen(&note(source), &note(&renamed(source)), 1);
                     *clause = Clause::parse(clause.name.as_deref(), &body, Some(&column.name));
                 }
             }
@@ -370,14 +402,16 @@ impl Change<'_> {
         included
             .filter(|name| **name == old)
             .for_each(|name| name.clone_from(&new));
+        let (before, views) = (self.schema.clone(), self.views_on(&table, Some(&old)));
         self.redefine(draft)?;
         self.rename_column(&table, &old, &new);
+        self.rename_in_views(&before, &views, &old, &new);
         Ok(())
     }
 
     fn rename_constraint(&mut self, mut draft: Draft, old: &str, new: &str) -> Result<()> {
         let new = self.name_for(&draft, Some(new.to_owned()), &[], "")?;
-        for kind in ["index", "constraint"] {
+        for kind in ["index", "constraint", "unvalidated", "cluster", "replica"] {
             self.move_comment(&draft.table.name, kind, old, &new);
         }
         let (old_index, new_index) = (

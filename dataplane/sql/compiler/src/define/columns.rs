@@ -95,7 +95,8 @@ pub(crate) fn require(column: &mut Column) {
     }
 }
 
-pub(crate) fn collation(reader: &mut Reader) -> Result<()> {
+/// Reads a COLLATE, if one comes next, and returns a name other than `default`. All sort alike.
+pub(crate) fn collation(reader: &mut Reader) -> Result<Option<String>> {
     match reader
         .take("COLLATE")
         .then(|| reader.path())
@@ -105,7 +106,7 @@ pub(crate) fn collation(reader: &mut Reader) -> Result<()> {
         Some(name) if !matches!(&*name, "C" | "POSIX" | "default") => {
             Err(Error::unsupported(format_args!("the collation \"{name}\"")))
         }
-        _ => Ok(()),
+        name => Ok(name.filter(|name| name != "default")),
     }
 }
 
@@ -138,7 +139,7 @@ impl Change<'_> {
         while !reader.is_at_end() && !reader.sees(",") && !reader.sees(")") {
             let constraint_name = reader.take("CONSTRAINT").then(|| reader.name()).transpose()?;
             if reader.sees("COLLATE") {
-                collation(reader)?;
+                column.extras.collation = collation(reader)?.unwrap_or_default();
             } else if reader.take("NOT NULL") {
                 require(&mut column);
             } else if reader.take("DEFAULT") {
@@ -150,7 +151,7 @@ impl Change<'_> {
                     None => {
                         reader.expect("ALWAYS AS")?;
                         rest.generated = Some(reader.parenthesized()?);
-                        reader.expect("STORED")?;
+                        column.extras.is_virtual = reader.take_any(&["STORED", "VIRTUAL"]) != Some("STORED");
                     }
                 }
             } else if !reader.take("NULL") {

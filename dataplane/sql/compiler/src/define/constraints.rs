@@ -40,6 +40,7 @@ impl Constraint {
             "EXCLUDE USING",
             "EXCLUDE (",
             "LIKE",
+            "NOT NULL",
         ]
         .iter()
         .any(|it| reader.sees(it))

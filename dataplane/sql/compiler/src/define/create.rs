@@ -1,14 +1,18 @@
 //! CREATE TABLE, INDEX, VIEW and SCHEMA.
 
+use super::Persistence;
 use super::columns::{Rest, collation, new_column};
 use super::constraints::{Constraint, check_keyed};
 use super::{Change, Draft};
-use crate::analyze::{Analyzer, Rows, key};
+use crate::analyze::{Analyzer, Rows};
+use crate::postgres::define::views::without_stars;
+use crate::postgres::labels::label;
 use crate::reader::{Reader, name_of, parts_of};
 use crate::schema::Options;
+use crate::schema::View;
 use crate::schema::tokens::note;
 use crate::schema::{Index, PUBLIC, Part, Table, no_column};
-use crate::sql::{list, quoted};
+use crate::sql::quoted;
 use orion_sql_types::{Base, Error, Result, state};
 use sqlparser::ast::Expr;
 
@@ -30,9 +34,19 @@ fn name_columns(rows: &mut Rows, names: &[String]) -> Result<()> {
     Ok(())
 }
 
-/// Reads the parameters of storage, such as a fill factor.
-fn parameters(reader: &mut Reader) -> Result<String> {
-    if !reader.take("WITH (") {
+/// Gives each repeated label of an index a number, as in `expr1`.
+fn numbered(labels: &[String]) -> Vec<String> {
+    let label =
+        |(at, label): (usize, &String)| match labels[..at].iter().filter(|other| *other == label).count() {
+            0 => label.clone(),
+            count => format!("{label}{count}"),
+        };
+    labels.iter().enumerate().map(label).collect()
+}
+
+/// Reads the parameters of storage, such as a fill factor, if the words of `start` come next.
+pub(crate) fn parameters(reader: &mut Reader, start: &str) -> Result<String> {
+    if !reader.take(start) {
         return Ok(String::new());
     }
     let all = reader.list(&mut |reader| {
@@ -54,8 +68,9 @@ impl Change<'_> {
         &mut self,
         reader: &mut Reader,
         analyzer: &mut Analyzer<'_>,
-        is_temporary: bool,
+        persistence: Persistence,
     ) -> Result<&'static str> {
+        let is_temporary = persistence == Persistence::Temporary;
         let is_optional = reader.take("IF NOT EXISTS");
         let name = match reader.path()? {
             path if is_temporary && path.len() == 1 => path[0].clone(),
@@ -63,8 +78,13 @@ impl Change<'_> {
         };
         if let Err(error) = self.check_free(&name, is_temporary) {
             self.excuse(is_optional, error)?;
+            let tag = if reader.sees("AS") {
+                "CREATE TABLE AS"
+            } else {
+                "CREATE TABLE"
+            };
             reader.rest();
-            return Ok("CREATE TABLE");
+            return Ok(tag);
         }
         let mut draft = Draft {
             table: Table {
@@ -74,8 +94,16 @@ impl Change<'_> {
             },
             ..Draft::default()
         };
-        if reader.take("AS") {
-            return self.create_from_query(reader, analyzer, draft);
+        draft.table.extras.is_unlogged = persistence == Persistence::Unlogged;
+        let start = reader.parser.index();
+        if let Ok(names) = reader.names()
+            && reader.take("AS")
+        {
+            return self.create_from_query(reader, analyzer, draft, &names);
+        }
+        reader.return_to(start);
+        if reader.sees("( )") {
+            return Err(Error::unsupported("a table without columns"));
         }
         let (mut rests, mut constraints) = (Vec::new(), Vec::new());
         reader.expect("(")?;
@@ -90,7 +118,7 @@ impl Change<'_> {
             Change::push_column(&mut draft, column)
         })?;
         reader.expect(")")?;
-        parameters(reader)?;
+        draft.table.extras.parameters = parameters(reader, "WITH (")?;
         reader.take("ON COMMIT PRESERVE ROWS");
         if rests.is_empty() {
             return Err(Error::unsupported("a table without columns"));
@@ -140,10 +168,11 @@ impl Change<'_> {
         reader: &mut Reader,
         analyzer: &mut Analyzer<'_>,
         mut draft: Draft,
+        names: &[String],
     ) -> Result<&'static str> {
         let rows = analyzer.query(&*reader.query()?)?;
         let mut rows = analyzer.settle_rows(rows)?;
-        name_columns(&mut rows, &[])?;
+        name_columns(&mut rows, names)?;
         for item in &rows.items {
             Change::push_column(&mut draft, new_column(&item.name, item.value.ty)?)?;
         }
@@ -174,12 +203,10 @@ impl Change<'_> {
         reader.expect("ON")?;
         reader.take("ONLY");
         let mut draft = self.draft(self.schema.table(&reader.path()?)?)?;
-        let method = reader.take("USING").then(|| reader.take_any(&METHODS));
-        if method == Some(None) {
-            return Err(Error::unsupported(format_args!(
-                "the index method {}",
-                reader.name()?
-            )));
+        let name_of_method = reader.take("USING").then(|| reader.name()).transpose()?;
+        let method = (name_of_method.as_ref()).map(|name| METHODS.into_iter().find(|method| method == name));
+        if let (Some(None), Some(name)) = (method, &name_of_method) {
+            return Err(Error::unsupported(format_args!("the index method {name}")));
         }
         reader.expect("(")?;
         let mut options = Options {
@@ -215,7 +242,7 @@ impl Change<'_> {
             options.included = super::constraints::spelled(&draft.table, &reader.names()?)?;
         }
         reader.take("NULLS DISTINCT");
-        options.remark = parameters(reader)?;
+        options.remark = parameters(reader, "WITH (")?;
         let predicate = reader.take("WHERE").then(|| reader.expr()).transpose()?;
         let predicate = predicate.map(|expr| {
             let sql = self.analyzer(Some(&draft.table))?.condition(&expr, "WHERE")?;
@@ -235,7 +262,7 @@ impl Change<'_> {
         let table = draft.table.name.clone();
         let name = self.schema.beside(
             &table,
-            &name.map_or_else(|| self.name_for(&draft, None, &labels, "idx"), Ok)?,
+            &name.map_or_else(|| self.name_for(&draft, None, &numbered(&labels), "idx"), Ok)?,
         );
         let index = Index {
             name,
@@ -268,10 +295,20 @@ impl Change<'_> {
         position: usize,
     ) -> Result<(Part, String)> {
         let mut expr = reader.expr()?;
+        let mut named = collation(reader)?;
+        if let Expr::Collate {
+            expr: inner,
+            collation,
+        } = &expr
+            && let Some(name @ ("C" | "POSIX")) = parts_of(collation).last().map(String::as_str)
+        {
+            named = Some(name.to_owned());
+            expr = (**inner).clone();
+        }
+        options.collations.extend(named.map(|name| (position, name)));
         while let Expr::Nested(inner) = expr {
             expr = *inner;
         }
-        collation(reader)?;
         if !["ASC", "DESC", "NULLS", ",", ")"]
             .iter()
             .any(|word| reader.sees(word))
@@ -297,11 +334,10 @@ impl Change<'_> {
                     name,
                 )
             }
-            Expr::Function(function) => (
+            _ => (
                 self.index_part(table, &expr)?,
-                parts_of(&function.name).pop().unwrap_or_default(),
+                label(&expr).replace("?column?", "expr"),
             ),
-            _ => (self.index_part(table, &expr)?, "expr".to_owned()),
         };
         Ok((
             Part {
@@ -313,20 +349,7 @@ impl Change<'_> {
     }
 
     pub(crate) fn index_part(&self, table: &Table, expr: &Expr) -> Result<Part> {
-        let mut analyzer = self.analyzer(Some(table))?;
-        let value = analyzer.expr(expr)?;
-        let value = analyzer.settled(value)?;
-        if value.sql.facts().volatility > crate::tree::Volatility::Immutable {
-            return Err(Error::new(
-                state::INVALID_OBJECT_DEFINITION,
-                "functions in index expression must be marked IMMUTABLE",
-            ));
-        }
-        let sql = if matches!(value.ty.base, Base::Json | Base::Jsonb | Base::Enum) {
-            value.sql
-        } else {
-            key(&value)?
-        };
+        let sql = self.analyzer(Some(table))?.index_key(expr)?;
         Ok(Part {
             sql: sql.to_string(),
             source: Some(self.source(expr, Some(table))),
@@ -336,6 +359,7 @@ impl Change<'_> {
 
     pub(crate) fn create_view(&mut self, reader: &mut Reader, replaces: bool) -> Result<&'static str> {
         let (name, names) = (self.schema.new_name_of(&reader.path()?)?, reader.names()?);
+        let options = parameters(reader, "WITH (")?;
         reader.expect("AS")?;
         let (query, mut analyzer) = (reader.query()?, self.analyzer(None)?);
         let rows = analyzer.query(&query)?;
@@ -352,19 +376,9 @@ impl Change<'_> {
             Change::push_column(&mut draft, new_column(&item.name, item.value.ty)?)?;
             self.is_recent.update(|is| is || item.value.ty.is_recent());
         }
-        let columns = list(
-            draft
-                .table
-                .columns
-                .iter()
-                .map(|it| format!("{} {}", note(&it.ty.to_string()), quoted(&it.name))),
-        );
-        let zone = if analyzer.uses_zone {
-            note(self.zone.name()) + " "
-        } else {
-            String::new()
-        };
-        let (sql, source) = (analyzer.statement_of(rows), self.source(&query, None));
+        let zone = analyzer.uses_zone.then(|| self.zone.name().to_owned());
+        let sql = analyzer.statement_of(rows);
+        let source = self.source(&without_stars(&self.schema, &query), None);
         match self
             .schema
             .get(&name)
@@ -387,11 +401,16 @@ impl Change<'_> {
                 self.step("DROP VIEW", &name, "");
             }
         }
-        self.step(
-            "CREATE VIEW",
-            &name,
-            &format!("({columns}) {zone}AS {} {sql}", note(&source)),
-        );
+        draft.table.view = Some(View {
+            query: sql.to_string(),
+            source: Some(source),
+            zone,
+            ..View::default()
+        });
+        self.steps.push(draft.table.view_sql());
+        // Without the view in the copy, its comments would count as those of a dropped one.
+        self.schema.insert(draft.table);
+        self.set_comment(&name, "parameters".to_owned(), Some(options));
         Ok("CREATE VIEW")
     }
 

@@ -6,7 +6,7 @@
 pub(crate) mod alter;
 pub(crate) mod columns;
 pub(crate) mod constraints;
-mod create;
+pub(crate) mod create;
 pub(crate) mod drop;
 mod maintain;
 mod redefine;
@@ -15,7 +15,7 @@ use crate::Effect;
 use crate::analyze::{Analyzer, Destination};
 use crate::mysql::Modes;
 use crate::reader::Reader;
-use crate::schema::definitions::{Comments, Definition};
+use crate::schema::definitions::{Comments, Definition, Returns, Routine};
 use crate::schema::{Index, Schema, Table};
 use crate::sql::quoted;
 use orion_sql_types::{Error, Result, Zone, state};
@@ -32,10 +32,20 @@ pub(crate) struct Change<'a> {
     is_impatient: bool,
     /// Whether it stores something that needs format level 7.
     pub is_recent: Cell<bool>,
+    /// Whether it defines a routine that may send notifications.
+    pub notifies: bool,
     /// Whether it has made triggers again, which even TRUNCATE may do.
     pub is_redefining: bool,
     /// The sequences of dropped columns, each with whether the drop cascades. They go after all tables.
     pub dropped_sequences: Vec<(String, bool)>,
+}
+
+/// How a table was declared to last. Orion stores an unlogged one like any other.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Persistence {
+    Permanent,
+    Unlogged,
+    Temporary,
 }
 
 /// A table with its indexes, as it should become.
@@ -73,6 +83,7 @@ impl Change<'_> {
             is_impatient: false,
             is_recent: Cell::new(false),
             is_redefining: false,
+            notifies: false,
             dropped_sequences: Vec::new(),
         };
         change.prune_comments();
@@ -80,7 +91,9 @@ impl Change<'_> {
         if change.effect == Effect::Writes {
             change.finish(schema)?;
         }
+        change.pins |= change.schema.tables.values().any(|table| table.is_temporary);
         analyzer.note_effect(change.effect);
+        analyzer.plan.notifies |= change.notifies;
         analyzer.plan.defines = change.effect == Effect::Writes
             && (!analyzer.plan.tag.starts_with("TRUNCATE") || change.is_redefining);
         let plan = &mut analyzer.plan;
@@ -128,6 +141,16 @@ impl Change<'_> {
             .chain(schema.indexes.iter_mut().map(|index| &mut index.table))
             .filter(|table| *table == old)
             .for_each(|table| new.clone_into(table));
+        for definition in schema.definitions.values_mut() {
+            if let Definition::Routine(Routine {
+                returns: Returns::Row(table),
+                ..
+            }) = definition
+                && table == old
+            {
+                new.clone_into(table);
+            }
+        }
         if let Some(Definition::Comments(comments)) =
             schema.definitions.remove(&Definition::comments_key(old))
         {

@@ -160,6 +160,7 @@ impl Rows<'_> {
         let width = collation.filter(|_| !name.is_long()).map_or(1, |(set, _)| collations::character_bytes(set));
         let octets = length.map(|length| length * width);
         let (digits, scale) = match name {
+            _ if ty.fixed().is_some() => ty.fixed().unzip(),
             Name::Decimal => ty.precision().unzip(),
             Name::Float => (Some(12), None),
             Name::Double => (Some(22), None),
@@ -206,7 +207,7 @@ impl Rows<'_> {
                 "def", db, table.name, i32::from(!key.is_unique), db, name, number, column,
                 (!is_fulltext).then_some(if part.is_descending { "D" } else { "A" }), null, prefix, null,
                 if is_required { "" } else { "YES" }, if is_fulltext { "FULLTEXT" } else { "BTREE" }, "", key.options.remark, "YES",
-                column.is_none().then_some(&part.sql),
+                column.is_none().then(|| definitions::expression(part)),
             ]));
             if key.is_unique {
                 self.add("KEY_COLUMN_USAGE", json!(["def", db, name, "def", db, table.name, column, number, null, null, null, null]));

@@ -2,7 +2,7 @@
 
 use super::collations::{BINARY, BYTES, CASELESS, is_default, set_of};
 use super::lexer::{quoted, string, unquoted};
-use crate::schema::{Clause, Column, Index, Role, Rule, Schema, Table};
+use crate::schema::{Clause, Column, Index, Part, Role, Rule, Schema, Table};
 use orion_sql_types::Type;
 use orion_sql_types::mysql::{Class, Name};
 
@@ -91,6 +91,14 @@ pub(crate) fn column_of(key: &Index, position: usize) -> Option<String> {
         .or_else(|| prefixed().filter(|_| key.options.classes.contains_key(&position)))
 }
 
+/// The expression of a part of a key, in parentheses.
+pub(crate) fn expression(part: &Part) -> String {
+    part.source
+        .clone()
+        .filter(|source| source.starts_with('('))
+        .unwrap_or_else(|| format!("({})", part.sql))
+}
+
 pub(crate) fn column_type(column: &Column) -> String {
     match column.ty.traits.name {
         Some(name) if name.has_members() => format!(
@@ -168,7 +176,7 @@ fn column(table: &Table, column: &Column) -> String {
 
 fn key(key: &Index) -> String {
     let parts = key.parts.iter().enumerate().map(|(position, part)| {
-        let name = column_of(key, position).map_or_else(|| format!("({})", part.sql), |name| quoted(&name));
+        let name = column_of(key, position).map_or_else(|| expression(part), |name| quoted(&name));
         let prefix = key
             .options
             .classes

@@ -96,8 +96,18 @@ impl Dialect for Mysql {
         analyzer.mysql_listed(operator, left, right)
     }
 
-    fn align(&self, value: &mut Typed, others: &mut [Typed]) {
+    fn align(
+        &self,
+        analyzer: &mut Analyzer<'_>,
+        construct: &str,
+        value: &mut Typed,
+        others: &mut [Typed],
+    ) -> Result<()> {
+        if construct == "BETWEEN" {
+            analyzer.mysql_bounded(value, others)?;
+        }
         analyze::share_collation(value, others);
+        Ok(())
     }
 
     fn aggregate(

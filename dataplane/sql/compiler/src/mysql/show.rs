@@ -6,6 +6,7 @@ use crate::Schema;
 use crate::reader::{self, Reader};
 use crate::sql::list;
 use orion_sql_types::{Error, Result};
+use sqlparser::tokenizer::Token;
 
 /// The words after SHOW, the relation, and each column of the result with its source. `{}` is the database.
 #[rustfmt::skip]
@@ -111,7 +112,14 @@ fn show(reader: &mut Reader, schema: &Schema) -> Result<String> {
     }
     let columns = kind.2.split(',').map(|it| it.split_once('=').unwrap_or((it, it)));
     let named = |(name, source): (&str, &'static str)| (name.replace("{}", schema.database()), source);
-    let columns: Vec<(String, &str)> = columns.map(named).collect();
+    let mut columns: Vec<(String, &str)> = columns.map(named).collect();
+    // The first column of these has the pattern in its name.
+    if reader.sees("LIKE")
+        && (kind.0.ends_with("TABLES") || relation == "SCHEMATA")
+        && let Token::SingleQuotedString(pattern) = &reader.parser.peek_nth_token_ref(1).token
+    {
+        columns[0].0 += &format!(" ({pattern})");
+    }
     let items = list(
         columns
             .iter()

@@ -35,6 +35,9 @@ const JSON_FUNCTIONS: [&str; 10] = [
     "jsonb_build_array",
 ];
 
+/// The functions that take the text of any value.
+const TEXT_FUNCTIONS: [&str; 5] = ["concat", "concat_ws", "format", "quote_literal", "quote_nullable"];
+
 pub(crate) fn function_name(name: &ObjectName) -> Result<String> {
     match &parts_of(name)[..] {
         [name] => Ok(name.clone()),
@@ -70,6 +73,13 @@ impl Analyzer<'_> {
         if let Some(extension) = extensions::of_function(&name) {
             self.note_extension(&function.name, extension);
         }
+        if let ("percentile_cont", [order], FunctionArguments::List(list)) = (&*name, &function.within_group[..], &function.args)
+            && order.to_string() == order.expr.to_string()
+        {
+            let mut list = list.clone();
+            list.args.insert(0, FunctionArg::Unnamed(FunctionArgExpr::Expr(order.expr.clone())));
+            return self.function(&Function { args: FunctionArguments::List(list), within_group: Vec::new(), ..function.clone() });
+        }
         let is_private = name.starts_with('_') && !name.starts_with("_pg_") && self.expansion.is_none();
         if is_private
             || !function.within_group.is_empty()
@@ -101,6 +111,9 @@ impl Analyzer<'_> {
         {
             return Err(unsupported("the aggregate or window function", &name));
         }
+        if name == "make_interval" {
+            return self.make_interval(&list.args);
+        }
         if name == "row" {
             let exprs = list.args.iter().map(|argument| match argument {
                 FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Ok(expr.clone()),
@@ -119,10 +132,8 @@ impl Analyzer<'_> {
         let sets = self.scope().sets.len();
         let mut arguments = self.arguments(&name, &list.args)?;
         match (&*name, arguments.len()) {
-            // No array has arrays as its elements, so each match is read from its text.
             ("regexp_matches", 2 | 3) if self.scope().sets.len() == sets => {
-                arguments.resize(3, Typed::text(""));
-                let texts = self.call("_matches", arguments)?;
+                let texts = self.match_texts(arguments)?;
                 let (ty, text) = (texts.ty, self.set_in_result(&name, vec![Field::new("", texts)])?);
                 self.coerce(text, ty, Context::Explicit)
             }
@@ -165,13 +176,7 @@ impl Analyzer<'_> {
                     "enum_first" => "($1)[1]",
                     _ => "($1)[cardinality($1)]",
                 };
-                self.expand(
-                    body,
-                    Expansion {
-                        arguments: vec![array],
-                        decoration: None,
-                    },
-                )
+                self.expanded(body, vec![array])
             }
             ("num_nonnulls" | "num_nulls", 1..) => {
                 let test = if name == "num_nulls" { "IS" } else { "IS NOT" };
@@ -211,10 +216,7 @@ impl Analyzer<'_> {
             match value.ty.is(Base::Record) {
                 true if name == "json_agg" => Ok(value),
                 true if JSON_FUNCTIONS.contains(&name) => self.record_to_json(value),
-                true if matches!(
-                    name,
-                    "concat" | "concat_ws" | "format" | "quote_literal" | "quote_nullable"
-                ) =>
+                true if TEXT_FUNCTIONS.contains(&name) =>
                 {
                     self.record_to_text(value)
                 }
@@ -222,7 +224,7 @@ impl Analyzer<'_> {
                 true => Err(Error::unsupported(format_args!(
                     "a record as an argument of {name}()"
                 ))),
-                false if JSON_FUNCTIONS.contains(&name) => self.name_of_oid(value),
+                false if JSON_FUNCTIONS.contains(&name) || TEXT_FUNCTIONS.contains(&name) => self.name_of_oid(value),
                 false => Ok(value),
             }
         };
@@ -252,6 +254,33 @@ impl Analyzer<'_> {
             });
         }
         of_record(self.call("_concat_record", arguments)?, &record)
+    }
+
+    /// The matches of `regexp_matches`. No array has arrays as its elements, so each is the text of one.
+    pub(crate) fn match_texts(&mut self, mut arguments: Vec<Typed>) -> Result<Typed> {
+        arguments.extend((arguments.len() == 2).then(|| Typed::text("")));
+        self.call("_matches", arguments)
+    }
+
+    /// Each argument is optional, and may have a name.
+    fn make_interval(&mut self, arguments: &[FunctionArg]) -> Result<Typed> {
+        const UNITS: [&str; 7] = ["years", "months", "weeks", "days", "hours", "mins", "secs"];
+        let mut sum = self.expanded("interval '0'", Vec::new())?;
+        for (index, argument) in arguments.iter().enumerate() {
+            let (unit, expr) = match argument {
+                FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => (UNITS.get(index), expr),
+                FunctionArg::Named { name, arg: FunctionArgExpr::Expr(expr), .. }
+                | FunctionArg::ExprNamed { name: Expr::Identifier(name), arg: FunctionArgExpr::Expr(expr), .. } => {
+                    (UNITS.iter().find(|unit| **unit == reader::name_of(name)), expr)
+                }
+                _ => return Err(unsupported("the argument", argument)),
+            };
+            let unit = *unit.ok_or_else(|| unsupported("the argument", argument))?;
+            let amount = self.expr(expr)?;
+            let amount = self.coerce(amount, if unit == "secs" { Base::Float8 } else { Base::Int4 }.ty(), Context::Implicit)?;
+            sum = self.expanded(&format!("$1 + $2 * interval '1 {unit}'"), vec![sum, amount])?;
+        }
+        Ok(sum)
     }
 
     /// Calls a function that is neither an aggregate nor returns a set.

@@ -247,13 +247,7 @@ impl Analyzer<'_> {
             "yesterday" => "(current_date - 1)::timestamp",
             _ => return Ok(None),
         };
-        self.expand(
-            body,
-            super::call::Expansion {
-                arguments: Vec::new(),
-                decoration: None,
-            },
-        )
+        self.expanded(body, Vec::new())
         .map(Some)
     }
 

@@ -7,6 +7,7 @@ pub(crate) mod copy;
 pub(crate) mod define;
 pub(crate) mod extensions;
 pub(crate) mod labels;
+mod records;
 pub(crate) mod session;
 pub(crate) mod syntax;
 

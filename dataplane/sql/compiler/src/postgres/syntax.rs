@@ -23,6 +23,7 @@ pub(crate) fn tokens(text: &str, count_max: usize) -> Result<Vec<TokenWithSpan>>
         .tokenize_with_location_into_buf_with_mapper(&mut tokens, counted)
         .map_err(|error| syntax(error.into()))?;
     strengthen_locks(&mut tokens);
+    quote_conflict_targets(&mut tokens);
     unwrap_operators(&mut tokens);
     Ok(split_tokens(tokens))
 }
@@ -35,7 +36,6 @@ const LACKING: &[(&str, &str)] = &[
     (" AT LOCAL ", "AT LOCAL"),
     (" UESCAPE ", "UESCAPE"),
     (" SUBSTRING (… SIMILAR ", "SUBSTRING with SIMILAR"),
-    (" ON CONFLICT (… (… DO ", "ON CONFLICT with an expression"),
     (" ON CONFLICT (… COLLATE ", "ON CONFLICT with a collation"),
     (
         " INSERT INTO … [ 0 ] … ) ",
@@ -133,6 +133,45 @@ fn split_tokens(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
         None => [Some(token.clone()), None],
     };
     tokens.iter().enumerate().flat_map(split).flatten().collect()
+}
+
+/// The quote of a name that is the text of an expression.
+pub(crate) const EXPRESSION_QUOTE: char = '[';
+
+/// The parser takes only names after ON CONFLICT, so each expression there becomes one.
+fn quote_conflict_targets(tokens: &mut [TokenWithSpan]) {
+    let is = |token: &Token, keyword| matches!(token, Token::Word(word) if word.keyword == keyword);
+    for conflict in 0..tokens.len() {
+        let is_solid = |index: &usize| !matches!(tokens[*index].token, Token::Whitespace(_));
+        if !is(&tokens[conflict].token, Keyword::CONFLICT) || !(0..conflict).rfind(is_solid).is_some_and(|on| is(&tokens[on].token, Keyword::ON)) {
+            continue;
+        }
+        let open = (conflict + 1..tokens.len()).find(is_solid).filter(|open| tokens[*open].token == Token::LParen);
+        let (mut start, mut depth) = (open.map_or(tokens.len(), |open| open + 1), 0);
+        for end in start..tokens.len() {
+            orion_heap::checkpoint(4);
+            match tokens[end].token {
+                Token::LParen => depth += 1,
+                Token::RParen if depth > 0 => depth -= 1,
+                Token::Comma | Token::RParen if depth == 0 => {
+                    let item = &mut tokens[std::mem::replace(&mut start, end + 1)..end];
+                    if item.iter().any(|token| token.token == Token::LParen) {
+                        let blank = |token: &mut TokenWithSpan| match std::mem::replace(&mut token.token, Token::Whitespace(Whitespace::Space)) {
+                            Token::SingleQuotedString(text) => crate::sql::string(&text),
+                            Token::Word(word) if word.quote_style.is_some() => crate::sql::quoted(&word.value),
+                            other => other.to_string(),
+                        };
+                        let text: String = item.iter_mut().map(blank).collect();
+                        item[0].token = Token::make_word(&text, Some(EXPRESSION_QUOTE));
+                    }
+                    if tokens[end].token == Token::RParen {
+                        break;
+                    }
+                }
+                _ => {}
+            }
+        }
+    }
 }
 
 /// Turns FOR NO KEY UPDATE and FOR KEY SHARE, which the parser lacks, into FOR UPDATE and FOR SHARE.

@@ -359,8 +359,15 @@ impl<'t> Parser<'t> {
 
     fn assignment(&mut self) -> Result<Statement> {
         let target = self.target()?;
-        if self.sees("[") {
-            return Err(Error::unsupported("an assignment to an element"));
+        let start = self.at - if target.1.is_some() { 3 } else { 1 };
+        let array = &self.text[self.lexemes[start].start..self.lexemes[self.at - 1].end];
+        if self.take("[") {
+            let index = self.until("]|:")?;
+            if !self.take("]") || !self.take_assignment() {
+                return Err(Error::unsupported("an assignment to a slice or to a nested element"));
+            }
+            let value = select(&format!("_pg_with_element({array}, {index}, {})", self.until(";")?));
+            return Ok(Statement::Assign { target, value });
         }
         self.take_assignment()
             .then_some(())

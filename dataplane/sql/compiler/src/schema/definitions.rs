@@ -40,13 +40,18 @@ pub(crate) struct Domain {
     pub default: Option<String>,
     /// The name and the condition of each.
     pub checks: Vec<(String, String)>,
+    /// The collation that it names, which changes only the catalog.
+    #[serde(default)]
+    pub collation: String,
 }
 
 /// The comments on a table and its parts, or, without an owner, on all other objects.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Comments {
     pub owner: String,
-    /// By a kind and a name, as in `column price`. The owner's own has an empty key.
+    /// By a kind and a name, as in `column price`. The owner's own has an empty key. Some kinds are not
+    /// comments, but declarations that change only the catalog: `unvalidated`, `cluster`, `replica`, `identity`
+    /// and `parameters`.
     pub texts: BTreeMap<String, String>,
 }
 
@@ -66,6 +71,8 @@ pub struct Routine {
     pub name: String,
     pub(crate) parameters: Vec<Parameter>,
     pub(crate) returns: Returns,
+    /// The domain that its result was declared with.
+    pub(crate) domain: Option<u32>,
     /// Whether it returns any number of rows.
     pub is_set: bool,
     pub(crate) is_procedure: bool,
@@ -87,6 +94,8 @@ pub(crate) struct Parameter {
     pub name: String,
     /// `i`, `o`, `b` for both, or `t` for a column of RETURNS TABLE.
     pub mode: char,
+    /// The domain that it was declared with.
+    pub domain: Option<u32>,
     #[serde(with = "type_text")]
     pub ty: Type,
     pub default: Option<String>,
@@ -204,12 +213,16 @@ impl Definition {
             }
             Definition::Routine(routine) => format!("{ROUTINE}{}", routine.oid),
             Definition::Comments(comments) => Definition::comments_key(&comments.owner),
-            Definition::Extension(extension) => format!("{DEFINITION}extension/{}", extension.name),
+            Definition::Extension(extension) => Definition::extension_key(&extension.name),
         }
     }
 
     pub fn type_key(oid: u32) -> String {
         format!("{DEFINITION}type/{oid}")
+    }
+
+    pub fn extension_key(name: &str) -> String {
+        format!("{DEFINITION}extension/{name}")
     }
 
     pub fn comments_key(owner: &str) -> String {

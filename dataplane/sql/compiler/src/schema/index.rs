@@ -23,6 +23,9 @@ pub(crate) struct Index {
 pub(crate) struct Options {
     /// Empty for a B-tree.
     pub method: String,
+    /// The parser of MySQL's FULLTEXT index, unless it is the default one.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub parser: String,
     pub included: Vec<String>,
     /// What follows the parts, by their positions: an operator class, or in MySQL's dialect the length of a prefix.
     pub classes: BTreeMap<usize, String>,

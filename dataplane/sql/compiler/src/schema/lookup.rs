@@ -23,7 +23,6 @@ pub struct Counter {
     pub owner: Option<String>,
     /// SQLite's table of last numbers, if the sequence only stands for the rowids of its owner.
     pub rowids: Option<&'static str>,
-    #[expect(dead_code, reason = "the catalog does not show sequences yet")]
     pub(crate) oid: u32,
 }
 
@@ -134,9 +133,9 @@ impl Schema {
     pub(crate) fn type_of(&self, data_type: &DataType) -> Result<(Type, Option<u32>)> {
         let path = match data_type {
             DataType::Custom(name, _) => parts_of(name),
-            DataType::Array(ArrayElemTypeDef::SquareBracket(element, _))
-                if Type::parse(&data_type.to_string()).is_none() =>
-            {
+            DataType::Array(
+                ArrayElemTypeDef::SquareBracket(element, _) | ArrayElemTypeDef::Qualified(element, _),
+            ) if Type::parse(&data_type.to_string()).is_none() => {
                 return match self.type_of(element)? {
                     (ty, None) if let Some(array) = ty.array() => Ok((array, None)),
                     _ => Err(reader::unsupported("the type", data_type)),
@@ -180,8 +179,8 @@ impl Schema {
             Ok(found) if ty.base == Base::Enum => {
                 self.shown_path(&found.name) + if ty.is_array() { "[]" } else { "" }
             }
-            _ if (ty.base.is_shape() || ty.base == Base::Citext) && !self.shows(PUBLIC) => {
-                format!("public.{}", ty.sql_name())
+            _ if let Some(extension) = crate::postgres::extensions::of_type(ty.base) => {
+                self.extension_path(extension, &ty.sql_name())
             }
             _ => ty.sql_name(),
         }
@@ -267,22 +266,29 @@ impl Schema {
     /// The table whose rowids the sequence of this name stands for.
     fn numbered_table(&self, name: &str) -> Option<&Table> {
         let mut tables = self.tables.values().filter(|_| name.ends_with("_seq"));
-        tables.find(|table| self.sequence_name(table).is_some_and(|own| own == name))
+        // A long name of a table is cut, but never to so few bytes.
+        let starts_alike = |table: &Table| {
+            name.bytes()
+                .zip(table.name.bytes())
+                .take(24)
+                .all(|(own, other)| own == other)
+        };
+        tables.find(|table| starts_alike(table) && self.sequence_name(table).is_some_and(|own| own == name))
     }
 
     /// The column that owns the sequence of this name.
     pub(crate) fn owner_of(&self, sequence: &str) -> Option<(&Table, &Column)> {
-        let numbered = self
-            .numbered_table(sequence)
-            .filter(|_| self.get(sequence).is_none());
-        let mut columns = self
-            .tables
+        if self.get(sequence).is_none() {
+            let table = self.numbered_table(sequence)?;
+            return Some((
+                table,
+                table.columns.iter().find(|column| column.numbering.is_some())?,
+            ));
+        }
+        let owns = |column: &&Column| column.extras.sequences.iter().any(|own| own == sequence);
+        self.tables
             .values()
-            .flat_map(|table| table.columns.iter().map(move |column| (table, column)));
-        columns.find(|(table, column)| match numbered {
-            Some(numbered) => numbered.name == table.name && column.numbering.is_some(),
-            None => column.extras.sequences.iter().any(|own| own == sequence),
-        })
+            .find_map(|table| Some((table, table.columns.iter().find(owns)?)))
     }
 
     /// The sequence with this name in SQLite.

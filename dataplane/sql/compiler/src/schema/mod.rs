@@ -10,7 +10,7 @@ mod table;
 pub(crate) mod tokens;
 
 pub(crate) use index::{Index, Options, Part, Role};
-pub(crate) use table::{ACTIONS, Clause, Column, Extras, Numbering, PRIVATE, Rule, Table};
+pub(crate) use table::{ACTIONS, Clause, Column, Extras, Numbering, PRIVATE, Rule, Table, View};
 
 pub use lookup::Counter;
 

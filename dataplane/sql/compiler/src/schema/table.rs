@@ -72,9 +72,15 @@ pub(crate) struct Extras {
     /// The collation of a table's new columns.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_caseless: bool,
-    /// In MySQL's dialect, the collation that was declared, if it stands for another.
+    /// The collation that was declared, if it stands for another.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub collation: String,
+    /// Whether a generated column was declared as VIRTUAL. It is stored all the same.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_virtual: bool,
+    /// The options of a table that concern only MySQL's storage, each with its value.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub table_options: Vec<(String, String)>,
     /// The options of a table that is a sequence.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sequence: Option<super::definitions::Sequence>,
@@ -87,6 +93,18 @@ pub(crate) struct Extras {
     /// The oid of a column's domain.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub domain: Option<u32>,
+    /// Whether a table was declared UNLOGGED. Like the next three, this changes only the catalog.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_unlogged: bool,
+    /// A table's parameters of storage, as in `fillfactor=70`.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub parameters: String,
+    /// The catalog's letter for a column's SET STORAGE.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub storage: Option<char>,
+    /// A column's SET STATISTICS.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub statistics: Option<i64>,
 }
 
 impl Extras {
@@ -285,6 +303,21 @@ impl Table {
             self.options
         );
         sql.trim_end().to_owned()
+    }
+
+    /// The definition of a view in PostgreSQL's dialect.
+    pub fn view_sql(&self) -> String {
+        let View {
+            query, source, zone, ..
+        } = self.view.clone().unwrap_or_default();
+        let column = |column: &Column| format!("{} {}", note(&column.ty.to_string()), quoted(&column.name));
+        format!(
+            "CREATE VIEW {} ({}) {}AS {} {query}",
+            quoted(&self.name),
+            list(self.columns.iter().map(column)),
+            zone.map(|zone| note(&zone) + " ").unwrap_or_default(),
+            note(&source.unwrap_or_default())
+        )
     }
 
     /// Whether PostgreSQL's dialect has created it, so that its name heeds case.
@@ -570,7 +603,12 @@ impl Clause {
         let is_it = |word: &String| {
             matches!(
                 word.as_str(),
-                "random" | "randomblob" | "gen_random_uuid" | crate::routine::READ | crate::routine::WRITE
+                "random"
+                    | "randomblob"
+                    | "gen_random_uuid"
+                    | "uuid7"
+                    | crate::routine::READ
+                    | crate::routine::WRITE
             )
         };
         super::tokens::words(&self.expression).iter().any(is_it)

@@ -6,6 +6,18 @@ use crate::raw::{self, IntoValue};
 use crate::{Base, Error, Result, Shape, Value};
 use std::collections::HashSet;
 
+pub(super) static RECENT: &[Function] = &[lax("_pg_with_element array int4 element -> array", |call| {
+    let mut elements = call.elements(0)?.collect::<Result<Vec<_>>>()?;
+    // Every array starts at 1.
+    let position = call.has(1).then(|| call.integer(1)).transpose()?;
+    let position = position.filter(|position| *position == 1 || (*position > 1 && !elements.is_empty()));
+    let position = position.ok_or_else(|| Error::unsupported("an array with its own bounds"))? as usize;
+    super::check_size(position * size_of::<Value>())?;
+    elements.resize(elements.len().max(position), Value::Null);
+    elements[position - 1] = crate::raw::owned(call.arguments[2])?;
+    call.array_of(elements)
+})];
+
 pub(super) static FUNCTIONS: &[Function] = &[
     lax("_array element ... -> array", |call| {
         call.array_of(call.values()?)

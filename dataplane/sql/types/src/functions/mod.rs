@@ -95,7 +95,8 @@ static HELPERS: &[Function] = &[
     }),
 ];
 
-static RECENT: [&[Function]; 11] = [
+static RECENT: [&[Function]; 12] = [
+    arrays::RECENT,
     clocks::FUNCTIONS,
     patterns::RECENT,
     strings::RECENT,

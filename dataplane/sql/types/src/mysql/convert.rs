@@ -270,6 +270,18 @@ fn stored(value: Raw<'_>, from: Type, to: Type) -> Result<Value> {
         (Class::Date | Class::Datetime, Name::Year) => {
             i64::from(chrono::Datelike::year(&Local::read(value, from.base)?.date())).into_value()?
         }
+        _ if let Some((digits, places)) = to.fixed() => {
+            let real = raw::float(raw(&convert(
+                value,
+                from,
+                Class::Double.ty(),
+                Strictness::Strict,
+            )?))?;
+            let unit = 10_f64.powi(places as i32);
+            let rounded = real.floor() + ((real - real.floor()) * unit).round_ties_even() / unit;
+            check(rounded.abs() < 10_f64.powi(digits as i32 - places as i32))?;
+            convert(Raw::Real(rounded), Class::Double.ty(), to, Strictness::Strict)?
+        }
         (Class::Text | Class::Binary, Name::Bit) => {
             let mut bytes = raw::bytes(value)?.iter();
             let bits = bytes.try_fold(0_i64, |bits, byte| {

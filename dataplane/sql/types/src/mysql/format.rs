@@ -2,7 +2,7 @@
 
 use super::convert::{ZERO, within_scale};
 use super::{Class, Name};
-use crate::numeric::Numeric;
+use crate::numeric::{Numeric, Rounding};
 use crate::time::{Local, SECOND};
 use crate::{Base, Raw, Result, Type, Zone, raw};
 use std::borrow::Cow;
@@ -61,6 +61,14 @@ fn real(value: Raw<'_>, ty: Type, chars_max: usize) -> Result<String> {
     let mut real = raw::float(value)?;
     if !real.is_finite() {
         return Err(raw::mismatch(value, "double"));
+    }
+    if let Some((_, places)) = ty.fixed() {
+        // Beyond the digits that tell a double from its neighbours, MySQL writes zeros.
+        let shortest = Numeric::parse(&real.to_string())?;
+        return Ok(match shortest.scale() <= places {
+            true => shortest.rounded(places.into(), Rounding::Nearest).to_string(),
+            false => format!("{real:.0$}", places as usize),
+        });
     }
     if ty.base == Base::Float4 {
         real = format!("{real:.0$e}", FLOAT_DIGITS - 1).parse().unwrap_or(real);

@@ -129,7 +129,7 @@ impl Name {
 pub struct Traits {
     /// Most computed values have none.
     pub name: Option<Name>,
-    /// The number in `varchar(20)`, `binary(16)`, `bit(8)` or `tinyint(1)`.
+    /// The number in `varchar(20)`, `binary(16)`, `bit(8)` or `tinyint(1)`, or both of `double(8,2)`.
     pub width: u16,
     /// Whether a number cannot be negative.
     pub is_unsigned: bool,
@@ -263,6 +263,7 @@ impl Type {
     pub fn mysql_definition(self) -> String {
         let name = self.mysql_name();
         let arguments = match (name, self.places(), self.traits.width) {
+            _ if let Some((digits, places)) = self.fixed() => format!("({digits},{places})"),
             (Name::Decimal, scale, _) => {
                 let digits = self.precision().map_or(DIGITS_MAX, |it| it.0);
                 format!("({digits},{})", scale.unwrap_or(SCALE_MAX))
@@ -302,6 +303,23 @@ impl Type {
             },
             _ => self,
         }
+    }
+
+    /// The digits and the places of a `float(m,d)` or a `double(m,d)`, or of a double that is computed from one.
+    pub fn fixed(self) -> Option<(u32, u32)> {
+        let width = u32::from(self.traits.width);
+        (self.class() == Class::Double && width > 0)
+            .then_some((width / (SCALE_MAX + 1), width % (SCALE_MAX + 1)))
+    }
+
+    /// A double that is shown with so many places, if those are not too many. Other types stay as they are.
+    pub fn with_fixed(mut self, digits: u8, places: Option<u32>) -> Type {
+        if self.class() == Class::Double {
+            let places = places.filter(|places| *places <= SCALE_MAX);
+            self.traits.width =
+                places.map_or(0, |places| u32::from(digits) * (SCALE_MAX + 1) + places) as u16;
+        }
+        self
     }
 
     /// A decimal with this precision and scale.

@@ -193,6 +193,7 @@ impl Analyzer<'_> {
             .max(Class::Decimal)
             .ty()
             .with_places(value.ty.places());
+        let ty = super::convert::fixed_like(ty, &[value.ty], 0);
         if value.ty.class() == Class::Integer {
             let sum = decoration.call("sum", &value.sql);
             return Ok(Typed {

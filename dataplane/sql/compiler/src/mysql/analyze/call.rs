@@ -2,7 +2,8 @@
 //! on more.
 
 use super::aggregate::AGGREGATES;
-use super::convert::{as_integer, cast_text, common_text, own_places};
+use super::convert::{as_integer, cast_text, common_text, fixed_like, own_places, share_collation};
+use super::times::{DATE_FIELDS, has_field};
 use super::{integer, text_of};
 use crate::Argument;
 use crate::analyze::Origin;
@@ -164,11 +165,27 @@ impl Analyzer<'_> {
                 arguments.remove(0),
                 if name == "addtime" { 1 } else { -1 },
             )),
-            ("dayname" | "monthname", 1) => Ok(Typed {
-                origin: Origin::TimeText,
-                ..self.defined_call(name, arguments)?
-            }),
+            ("time" | "timestamp", 1)
+                if arguments[0].origin == Origin::TimeText && types[0].class() == Class::Text =>
+            {
+                Err(Error::unsupported(format_args!(
+                    "{name}() of this string without a CAST"
+                )))
+            }
+            ("nullif", 2) | ("dayname" | "monthname", 1)
+                if name != "nullif" || types[0].class().is_temporal() =>
+            {
+                Ok(Typed {
+                    origin: Origin::TimeText,
+                    ..self.defined_call(name, arguments)?
+                })
+            }
             ("substring", 3) if types[0].class() == Class::Binary => self.defined_call("_bytes", arguments),
+            ("time_format", 2) if !matches!(arguments[1].value(), Some(Value::Text(format)) if !has_field(format, DATE_FIELDS)) => {
+                Err(Error::unsupported(
+                    "time_format() with a computed format, or with a part of a date,",
+                ))
+            }
             ("str_to_date", 2) => self.str_to_date(arguments.remove(0), arguments.remove(0)),
             ("elt" | "field" | "interval", 2..) => {
                 self.choice(name, repeatable(arguments.remove(0), name)?, arguments)
@@ -258,7 +275,7 @@ impl Analyzer<'_> {
                 values[0].ty,
             ));
         }
-        super::share_collation(&mut first, &mut others);
+        share_collation(&mut first, &mut others);
         let (operator, start, otherwise) = if name == "field" {
             ("=", 1, 0)
         } else {
@@ -347,6 +364,11 @@ impl Analyzer<'_> {
             _ => arguments.first().and_then(|first| first.ty.places()),
         };
         ty = ty.with_places(places);
+        match shown {
+            "pi" => ty = ty.with_fixed(u8::MAX, Some(6)),
+            "abs" | "negate" => ty = fixed_like(ty, &[arguments[0].ty], 0),
+            _ => {}
+        }
         if definition.kind == Kind::Macro {
             let is_repeated = |number: usize| definition.body.matches(&format!("?{number}")).count() > 1;
             if (1..)

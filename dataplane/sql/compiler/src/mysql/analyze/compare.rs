@@ -1,6 +1,6 @@
 //! MySQL's comparisons. A column stays as it is stored wherever that is possible, so that its index serves.
 
-use super::convert::{check_number, common_text, is_hexadecimal};
+use super::convert::{check_number, common_text, fixed_like, is_hexadecimal, share_collation};
 use super::is_column;
 use crate::analyze::compare::{any_of, keys};
 use crate::analyze::{Analyzer, Field, Typed};
@@ -79,6 +79,15 @@ impl Analyzer<'_> {
                 let mut keys = keys(&both)?;
                 Ok((keys.remove(0), keys.remove(0)))
             }
+            // Doubles with fixed places are equal if they are shown alike.
+            Class::Double if let Some((_, places)) = fixed_like(class.ty(), &types, 0).fixed() => {
+                both(self, &|this, value| match value.ty.class() {
+                    Class::Double => Ok(this
+                        .mysql_call("round", vec![value, super::integer(places.into())])?
+                        .sql),
+                    _ => this.number_key(value),
+                })
+            }
             _ if has_number || class == Class::Double => both(self, &Self::number_key),
             _ if has(Class::Time) && !has(Class::Date) && !has(Class::Datetime) => {
                 // Only beside a column does MySQL read a string as a time.
@@ -117,6 +126,22 @@ impl Analyzer<'_> {
             }
             _ => both(self, &|this, value| Ok(this.as_class(value, Class::Binary)?.sql)),
         }
+    }
+
+    /// BETWEEN makes both comparisons in one way, so a bound that is a number or a date decides for the other too.
+    pub(crate) fn mysql_bounded(&mut self, value: &mut Typed, others: &[Typed]) -> Result<()> {
+        let is_string = |value: &Typed| matches!(value.ty.class(), Class::Text | Class::Binary);
+        let has = |test: fn(Class) -> bool| {
+            is_string(value)
+                && others.iter().any(is_string)
+                && others.iter().any(|other| test(other.ty.class()))
+        };
+        if has(|class| matches!(class, Class::Date | Class::Datetime)) {
+            *value = self.as_class(value.clone(), Class::Datetime)?;
+        } else if has(Class::is_number) {
+            *value = self.as_class(value.clone(), Class::Double)?;
+        }
+        Ok(())
     }
 
     /// CASE and BETWEEN compare JSON as a text or as a number.
@@ -187,7 +212,7 @@ impl Analyzer<'_> {
     }
 
     pub(crate) fn mysql_in(&mut self, mut left: Typed, mut items: Vec<Typed>) -> Result<Typed> {
-        super::share_collation(&mut left, &mut items);
+        share_collation(&mut left, &mut items);
         if !left.fields.is_empty() {
             let tests = items
                 .into_iter()

@@ -82,7 +82,7 @@ pub(crate) fn common_type(types: &[Type]) -> Result<Type> {
             )))
         }
         Class::Text => Ok(common_text(known)),
-        _ => Ok(ty),
+        _ => Ok(fixed_like(ty, types, 0)),
     }
 }
 
@@ -98,6 +98,19 @@ pub(crate) fn share_collation(value: &mut Typed, others: &mut [Typed]) {
     for text in operands.filter(|it| it.ty.class() == Class::Text) {
         text.ty.traits.is_caseless = common.is_caseless;
     }
+}
+
+/// A double that is computed from values of these types. It has the most places of any, and `more`, if all have
+/// fixed ones.
+pub(super) fn fixed_like(ty: Type, operands: &[Type], more: u32) -> Type {
+    let own = |ty: &Type| {
+        ty.fixed()
+            .map(|(_, places)| places)
+            .or(ty.places().filter(|_| ty.class() <= Class::Decimal))
+    };
+    let most = operands.iter().try_fold(0, |most, ty| Some(own(ty)?.max(most)));
+    let has_fixed = operands.iter().any(|ty| ty.fixed().is_some());
+    ty.with_fixed(u8::MAX, most.filter(|_| has_fixed).map(|places| places + more))
 }
 
 /// The type of a value that a function passes on. Only a condition itself is a boolean in JSON.

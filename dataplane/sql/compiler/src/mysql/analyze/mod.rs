@@ -25,7 +25,7 @@ use crate::dialect::Item;
 use crate::mysql::syntax;
 use crate::reader::{name_of, unsupported};
 use crate::tree::Node;
-use convert::{as_integer, cast_text};
+use convert::{as_integer, cast_text, fixed_like};
 use orion_sql_types::mysql::{Class, Name, Strictness};
 use orion_sql_types::{Base, Error, Result, Type, Value, state, text};
 
@@ -471,6 +471,7 @@ impl Analyzer<'_> {
             _ => (operator, places.map(|(left, right)| left.max(right))),
         };
         let ty = if operator == "DIV" { Class::Integer } else { class }.ty();
+        let ty = fixed_like(ty, &[left.ty, right.ty], if operator == "/" { 4 } else { 0 });
         let operands = [self.as_class(left, class)?, self.as_class(right, class)?];
         let value = self.helper(name, &operands, ty.with_places(places));
         match is_unsigned && ty.class() == Class::Integer {

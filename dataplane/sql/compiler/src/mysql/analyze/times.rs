@@ -16,6 +16,16 @@ const FIELDS: [(&str, &str); 7] = [
     ("year", "%Y"), ("month", "%m"), ("day", "%d"), ("hour", "%H"), ("minute", "%i"), ("second", "%s"), ("microsecond", "%f"),
 ];
 
+/// The letters of a format that stand for parts of a date.
+pub(super) const DATE_FIELDS: &str = "abcDdejMmUuVvWwXxYy";
+
+pub(super) fn has_field(format: &str, letters: &str) -> bool {
+    format
+        .split('%')
+        .skip(1)
+        .any(|rest| rest.starts_with(|first| letters.contains(first)))
+}
+
 impl Analyzer<'_> {
     pub(crate) fn mysql_interval(&mut self, time: &Expr, sign: &str, interval: &Interval) -> Result<Typed> {
         let unit = interval.leading_field.as_ref().map(ToString::to_string);
@@ -130,13 +140,8 @@ impl Analyzer<'_> {
     pub(super) fn str_to_date(&mut self, text: Typed, format: Typed) -> Result<Typed> {
         let ty = match format.value() {
             Some(Value::Text(format)) => {
-                let has = |letters: &str| {
-                    format
-                        .split('%')
-                        .skip(1)
-                        .any(|rest| rest.starts_with(|first| letters.contains(first)))
-                };
-                let class = match (has("HkhIlisSfTr"), has("YymcMbdeDWa")) {
+                let has = |letters: &str| has_field(format, letters);
+                let class = match (has("HkhIlisSfTr"), has(DATE_FIELDS)) {
                     (true, true) => Class::Datetime,
                     (true, false) => Class::Time,
                     (false, _) => Class::Date,

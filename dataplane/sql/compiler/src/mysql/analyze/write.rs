@@ -8,7 +8,7 @@ use crate::analyze::query::with_clause;
 use crate::analyze::scope::{Relation, read_column};
 use crate::analyze::select::ordered;
 use crate::analyze::write::{check_once, check_settable, is_default, position};
-use crate::analyze::{Analyzer, Field, Rows, Typed};
+use crate::analyze::{Analyzer, Field, Origin, Rows, Typed};
 use crate::mysql::definitions::keys;
 use crate::reader::{name_of, parts_of, unsupported};
 use crate::schema::{Column, Rule, Table};
@@ -228,10 +228,7 @@ impl<'a> Analyzer<'a> {
         let assigned = Vec::from_iter(insert.assignments.iter().map(|it| it.value.clone()));
         let mut selected = Vec::new();
         let (source, is_single) = match insert.source.as_deref() {
-            None => (
-                self.inserted_values(table, &mut positions, &[&assigned], true)?,
-                true,
-            ),
+            None => (self.mysql_values(table, &mut positions, &[&assigned])?, true),
             Some(
                 query @ ast::Query {
                     with: None,
@@ -244,10 +241,7 @@ impl<'a> Analyzer<'a> {
                 rows.iter()
                     .zip(1..)
                     .try_for_each(|(row, number)| check_count(row.len(), number))?;
-                (
-                    self.inserted_values(table, &mut positions, &rows, true)?,
-                    rows.len() == 1,
-                )
+                (self.mysql_values(table, &mut positions, &rows)?, rows.len() == 1)
             }
             Some(query) => {
                 let rows = self.query(query)?;
@@ -283,6 +277,19 @@ impl<'a> Analyzer<'a> {
                 .map(|it| sql!(" RETURNING {}", quoted(&it.name)))
                 .unwrap_or_default()
         ))
+    }
+
+    fn mysql_values(&mut self, table: &Table, positions: &mut Vec<usize>, rows: &[&[Expr]]) -> Result<Sql> {
+        match self.inserted_values(table, positions, rows, true) {
+            Err(error) if error.state == state::UNDEFINED_COLUMN => {
+                self.enter_target(table, &table.name.to_ascii_lowercase())?;
+                self.exprs(rows.iter().copied().flatten().filter(|value| !is_default(value)))?;
+                Err(Error::unsupported(
+                    "an inserted value that reads a column of its row",
+                ))
+            }
+            values => values,
+        }
     }
 
     /// `selected` has the position of each column that a query fills, with the column that the query reads for it.
@@ -349,6 +356,7 @@ impl<'a> Analyzer<'a> {
                     {
                         let value = Typed {
                             ty: source.value.ty,
+                            origin: Origin::Computed,
                             ..new.clone()
                         };
                         self.enter_source(Field {

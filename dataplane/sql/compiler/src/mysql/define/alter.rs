@@ -10,8 +10,9 @@ use crate::Effect;
 use crate::define::columns::require;
 use crate::define::{Change, Draft};
 use crate::mysql::collations::BYTES;
-use crate::mysql::definitions::key_name;
+use crate::mysql::definitions::{column_of, key_name};
 use crate::reader::{self, Reader, syntax};
+use crate::schema::tokens::words;
 use crate::schema::{Clause, Column, Rule, Table, no_column};
 use orion_sql_types::mysql::{Class, Name};
 use orion_sql_types::{Error, Result};
@@ -46,6 +47,23 @@ fn place(reader: &mut Reader, draft: &mut Draft, at: usize) -> Result<()> {
     Ok(())
 }
 
+/// Fails if the expression of an index uses a column that is to change.
+fn check_unindexed(draft: &Draft, name: &str) -> Result<()> {
+    let parts = draft.indexes.iter().flat_map(|index| &index.parts);
+    let mut computed =
+        parts.filter(|part| part.source.as_ref().is_some_and(|source| source.starts_with('(')));
+    match computed.any(|part| {
+        words(&part.sql)
+            .iter()
+            .any(|word| word.eq_ignore_ascii_case(name))
+    }) {
+        true => Err(Error::unsupported(
+            "this change of a column that the expression of an index uses",
+        )),
+        false => Ok(()),
+    }
+}
+
 /// Gives each column of text the collation of its table.
 fn convert_columns(table: &mut Table) -> Result<()> {
     for column in table
@@ -76,7 +94,8 @@ impl Change<'_> {
     pub(crate) fn mysql_alter(&mut self, reader: &mut Reader) -> Result<&'static str> {
         let path = reader.path()?;
         // A dump has these around its rows.
-        if reader.take_any(&["DISABLE KEYS", "ENABLE KEYS"]).is_some() {
+        let has_more = reader.take_any(&["DISABLE KEYS", "ENABLE KEYS"]).is_some() && reader.take(",");
+        if !has_more && reader.is_at_end() {
             self.effect = Effect::Reads;
             return self.schema.table(&path).map(|_| TAG);
         }
@@ -93,6 +112,7 @@ impl Change<'_> {
                     "a new name for a column that a check, a view or another column uses",
                 ));
             }
+            check_unindexed(&self.draft_of(&name)?, old)?;
             self.rename_column(&name, old, new);
         }
         renames
@@ -249,6 +269,7 @@ impl Change<'_> {
         ));
         let mut column = self.mysql_column(&draft.table, &definition)?;
         if !holds_values(&old, &column) {
+            check_unindexed(&draft, &old.name)?;
             let is_used = draft
                 .table
                 .clauses()
@@ -286,6 +307,7 @@ impl Change<'_> {
     /// A key of several columns loses only this one.
     fn mysql_drop_column(&mut self, mut draft: Draft, name: &str) -> Result<()> {
         let at = draft.table.position(name).ok_or_else(|| cannot_drop(name))?;
+        check_unindexed(&draft, name)?;
         let (table, name) = (draft.table.name.clone(), draft.table.columns[at].name.clone());
         let others = Vec::from_iter(
             draft
@@ -313,7 +335,18 @@ impl Change<'_> {
             self.set_primary(&mut draft, Some((key, columns)))?;
         }
         for index in draft.indexes.iter_mut().filter(|it| it.parts.len() > 1) {
-            index.parts.retain(|part| part.column().as_ref() != Some(&name));
+            let Some(dropped) =
+                (0..index.parts.len()).find(|at| column_of(index, *at).as_ref() == Some(&name))
+            else {
+                continue;
+            };
+            index.parts.remove(dropped);
+            let prefixes = std::mem::take(&mut index.options.classes)
+                .into_iter()
+                .filter(|(at, _)| *at != dropped);
+            index.options.classes = prefixes
+                .map(|(at, length)| (at - usize::from(at > dropped), length))
+                .collect();
         }
         self.redefine(draft)?;
         self.drop_column(self.draft_of(&table)?, at, false)

@@ -14,6 +14,7 @@ use crate::sql::quoted;
 use orion_sql_types::mysql::{self, COLLATION, Class, Name};
 use orion_sql_types::{Base, Error, Result, Type, Value, raw, state, text};
 use sqlparser::ast::Expr;
+use sqlparser::tokenizer::Token;
 
 #[rustfmt::skip]
 const ALIASES: [(&str, &str); 28] = [
@@ -98,7 +99,14 @@ impl Definition {
             .to_ascii_lowercase();
         let mut arguments = Vec::new();
         if reader.take("(") {
-            arguments = reader.list(&mut Reader::constant)?;
+            arguments = reader.list(&mut |reader| match reader.parser.peek_token_ref().token {
+                Token::HexStringLiteral(_)
+                | Token::SingleQuotedByteStringLiteral(_)
+                | Token::DoubleQuotedByteStringLiteral(_) => {
+                    Err(Error::unsupported("a binary string in a type"))
+                }
+                _ => reader.constant(),
+            })?;
             reader.expect(")")?;
         }
         let refusal = || {
@@ -155,6 +163,9 @@ impl Definition {
                     .unwrap_or(if length == 0 { name } else { sizes[3] })
                     .ty()
             }
+            (Name::Float | Name::Double, &[digits @ 1..=255, places @ ..=30]) if places <= digits => {
+                name.ty().with_fixed(digits as u8, Some(places))
+            }
             (Name::Float, [25..=53]) => Name::Double.ty(),
             (Name::Datetime | Name::Timestamp | Name::Time, [] | [..=6]) => {
                 name.ty().with_places(numbers.pop().or(Some(0)))
@@ -187,7 +198,7 @@ impl Definition {
         #[rustfmt::skip]
         let attributes = [
             "NOT NULL", "NULL", "VISIBLE", "DEFAULT", "AUTO_INCREMENT", "ON UPDATE", "COMMENT", "CHARACTER SET", "CHARSET",
-            "COLLATE", "BINARY", "GENERATED ALWAYS AS", "AS",
+            "COLLATE", "BINARY", "BYTE", "GENERATED ALWAYS AS", "AS",
         ];
         match reader.take_any(&attributes) {
             None => keys.push(Key::read(reader, Some(&self.name))?),
@@ -217,6 +228,7 @@ impl Definition {
                     self.ty = collated(self.ty, &name)?;
                 }
             }
+            Some("BYTE") => (self.extras.collation, self.has_collation) = (BYTES.to_owned(), true),
             Some("BINARY") => {
                 let set = Some(collations::set_of(&self.extras.collation)).filter(|set| !set.is_empty());
                 self.extras.collation = format!("{}_bin", set.unwrap_or("utf8mb4"));
@@ -269,9 +281,13 @@ impl Change<'_> {
             ..new_column(name, ty)?
         };
         if let Some((expr, text)) = &definition.default {
-            let invalid = |error: Error| {
-                let message = format_args!("Invalid default value for '{name}': {}", error.message);
-                Error::new(state::INVALID_DEFAULT, message)
+            let invalid = |error: Error| match error.state {
+                state::FEATURE_NOT_SUPPORTED => error,
+                state::UNDEFINED_COLUMN => Error::unsupported("a default that reads a column"),
+                _ => Error::new(
+                    state::INVALID_DEFAULT,
+                    format_args!("Invalid default value for '{name}': {}", error.message),
+                ),
             };
             let clause = self.mysql_default(&column, expr, text).map_err(invalid)?;
             column.clauses.extend(clause);

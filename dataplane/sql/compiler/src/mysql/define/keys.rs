@@ -12,6 +12,7 @@ use crate::schema::Options;
 use crate::schema::tokens::note;
 use crate::schema::{ACTIONS, Clause, Index, Part, Role, Table};
 use crate::sql::{names, quoted};
+use crate::tree::Volatility;
 use orion_sql_types::mysql::Class;
 use orion_sql_types::{Error, Result, state};
 use sqlparser::ast::Expr;
@@ -26,7 +27,9 @@ pub(crate) struct Key {
 }
 
 struct KeyPart {
+    /// The name of a column, or the text of the expression.
     column: String,
+    expr: Option<Expr>,
     prefix: Option<u32>,
     is_descending: bool,
 }
@@ -45,6 +48,7 @@ impl KeyPart {
     fn of(column: &str) -> KeyPart {
         KeyPart {
             column: column.to_owned(),
+            expr: None,
             prefix: None,
             is_descending: false,
         }
@@ -56,11 +60,15 @@ impl KeyPart {
     }
 
     fn read(reader: &mut Reader) -> Result<KeyPart> {
-        if reader.sees("(") {
-            return Err(Error::unsupported("an index on an expression"));
-        }
+        let (expr, column) = match reader.sees("(") {
+            true => reader
+                .spelled(Reader::parenthesized)
+                .map(|(expr, text)| (Some(expr), text))?,
+            false => (None, reader.name()?),
+        };
         Ok(KeyPart {
-            column: reader.name()?,
+            column,
+            expr,
             prefix: reader
                 .sees("(")
                 .then(|| reader.parenthesized())
@@ -196,7 +204,11 @@ impl Key {
 
     /// The names of its columns as the table spells them.
     fn columns(&self, table: &Table) -> Result<Vec<String>> {
-        for part in &self.parts {
+        let columns = Vec::from_iter(self.parts.iter().filter(|part| part.expr.is_none()));
+        if columns.len() < self.parts.len() && !matches!(self.rule, Rule::Index | Rule::Unique) {
+            return Err(Error::unsupported("an expression in this kind of key"));
+        }
+        for part in &columns {
             let name = &part.column;
             let missing = || {
                 Error::new(
@@ -224,7 +236,7 @@ impl Key {
         }
         spelled(
             table,
-            &Vec::from_iter(self.parts.iter().map(|it| it.column.clone())),
+            &Vec::from_iter(columns.iter().map(|part| part.column.clone())),
         )
     }
 }
@@ -331,8 +343,10 @@ impl Change<'_> {
 
     fn mysql_index(&self, draft: &mut Draft, key: &Key, mark: &str) -> Result<()> {
         let columns = key.columns(&draft.table)?;
+        let has_expr = key.parts.iter().any(|part| part.expr.is_some());
         let is_replaced = |it: &Index| {
-            it.name.contains("~/")
+            !has_expr
+                && it.name.contains("~/")
                 && !matches!(key.rule, Rule::Fulltext)
                 && it.columns().is_some_and(|own| columns.starts_with(&own))
         };
@@ -352,8 +366,13 @@ impl Change<'_> {
             }
             Some(name) => name.clone(),
             None => {
-                let mut names = (2..).map(|number| format!("{}_{number}", columns[0]));
-                Some(columns[0].clone())
+                let first = if key.parts[0].expr.is_some() {
+                    "functional_index"
+                } else {
+                    &columns[0]
+                };
+                let mut names = (2..).map(|number| format!("{first}_{number}"));
+                Some(first.to_owned())
                     .filter(|it| !is_taken(it))
                     .or_else(|| names.find(|it| !is_taken(it)))
                     .unwrap_or_default()
@@ -374,31 +393,34 @@ impl Change<'_> {
                 "only a FULLTEXT index has a parser",
             ));
         }
-        let part = |(position, (column, part)): (usize, (&String, &KeyPart))| {
-            let (mut own, ty) = (
-                Part::of_column(column),
-                draft.table.position(column).map(|at| draft.table.columns[at].ty),
-            );
+        let (mut parts, mut columns) = (Vec::new(), columns.iter());
+        for (position, part) in key.parts.iter().enumerate() {
+            let mut own = match &part.expr {
+                Some(expr) => self.computed_part(&draft.table, expr, &part.column)?,
+                None => Part::of_column(columns.next().unwrap_or(&part.column)),
+            };
+            let ty = draft
+                .table
+                .position(&part.column)
+                .map(|at| draft.table.columns[at].ty);
             if let Some((length, ty)) = part.prefix.zip(ty).filter(|(_, ty)| !part.is_whole(*ty)) {
                 options.classes.insert(position, length.to_string());
                 // Only a unique key needs the prefix itself. Queries can use an index of the whole column.
                 if is_unique {
-                    (own.sql, own.source) = (
-                        format!(
-                            "substr({}, 1, {length}) COLLATE {}",
-                            own.sql,
-                            ty.collation().unwrap_or("BINARY")
-                        ),
-                        Some(own.sql),
+                    let prefix = format!(
+                        "substr({}, 1, {length}) COLLATE {}",
+                        own.sql,
+                        ty.collation().unwrap_or("BINARY")
                     );
+                    own.source = Some(std::mem::replace(&mut own.sql, prefix));
                 }
             }
-            Part {
-                is_descending: part.is_descending,
-                ..own
-            }
-        };
-        let parts = columns.iter().zip(&key.parts).enumerate().map(part).collect();
+            own.is_descending = part.is_descending;
+            parts.push(own);
+        }
+        // Earlier releases would take these for other keys.
+        self.is_recent
+            .update(|is| is || is_empty || parts.iter().any(|part| part.source.is_some()));
         draft.indexes.push(Index {
             name: self.stored_key_name(draft, mark, &name),
             table: draft.table.name.clone(),
@@ -409,6 +431,19 @@ impl Change<'_> {
             ..Index::default()
         });
         Ok(())
+    }
+
+    fn computed_part(&self, table: &Table, expr: &Expr, text: &str) -> Result<Part> {
+        let value = self.analyzer(Some(table))?.expr(expr)?;
+        let facts = value.sql.facts();
+        if facts.volatility != Volatility::Immutable || facts.has_query || facts.scopes == 0 {
+            return Err(Error::unsupported("an index on this expression"));
+        }
+        Ok(Part {
+            sql: crate::analyze::key(&value)?.to_string(),
+            source: Some(text.to_owned()),
+            ..Part::default()
+        })
     }
 
     /// `word` is KEY, UNIQUE or FULLTEXT.

@@ -1,7 +1,7 @@
 //! Turns the source of a default, a check or an index into the form that PostgreSQL shows, which spells out
 //! each conversion. An expression with a construct that this file lacks is shown as it was written.
 
-use super::text::Node;
+use super::text::{Node, forms};
 use crate::analyze::compare::comparison_type;
 use crate::analyze::expr::{KEYWORD_FUNCTIONS, symbol_of};
 use crate::analyze::scope::Relation;
@@ -51,6 +51,7 @@ impl Subject<'_> {
     }
 }
 
+#[derive(Clone)]
 pub(super) struct Expression {
     pub node: Node,
     pub ty: Type,
@@ -61,6 +62,16 @@ pub(super) struct Expression {
 }
 
 impl Expression {
+    /// The texts of a value that a column or a domain of this type gets.
+    pub fn stored_forms(self, ty: Type) -> String {
+        let node = if self.ty == ty {
+            self.node
+        } else {
+            Node::Stored(Box::new(self.node))
+        };
+        forms(|style| node.text(style))
+    }
+
     /// Reads a stored source for a client that sees `schema`.
     pub fn new(source: &str, subject: Subject<'_>, schema: &Schema) -> Expression {
         let zone = Zone::default();
@@ -307,7 +318,11 @@ impl Writer<'_> {
                 let operand = self.term(expr)?;
                 Node::Call(
                     "TRIM(BOTH FROM ".to_owned(),
-                    vec![self.converted(operand, typed.ty)],
+                    vec![if operand.literal.is_some() {
+                        self.converted(operand, typed.ty)
+                    } else {
+                        operand.node
+                    }],
                     ")",
                 )
             }

@@ -81,7 +81,7 @@ impl Rows<'_> {
                 expression: None,
             };
         }
-        let expression = self.expression(address, source(table, part), Subject::Columns(table));
+        let expression = self.expression(address, source(part), Subject::Columns(table));
         let name = match &expression.node {
             Node::Call(start, _, ")") => start
                 .trim_end_matches('(')
@@ -163,7 +163,7 @@ impl Rows<'_> {
             bits.push(own);
         }
         let predicate = index.predicate.as_ref().map(|part| {
-            self.expression(address, source(table, part), Subject::Columns(table))
+            self.expression(address, source(part), Subject::Columns(table))
                 .node
         });
         let name = schema.split(&index.name).1;
@@ -213,7 +213,8 @@ impl Rows<'_> {
                     null,
                     0,
                     false,
-                    false
+                    false,
+                    "n"
                 ]),
             ),
         );
@@ -230,18 +231,20 @@ impl Rows<'_> {
             Vec::from_iter(
                 keys.iter()
                     .take(bits.len())
-                    .map(|key| column_collation(&key.column))
+                    .map(|key| column_collation(schema, &key.column))
             ),
             Vec::from_iter(keys.iter().map(|key| forms(|style| key.text(style)))),
             expressions()
                 .next()
                 .map(|_| forms(|style| list(expressions().map(|node| node.text(style))))),
             predicate.map(|node| forms(|style| node.text(style))),
-            definition
+            definition,
+            schema.is_marked(index, "cluster"),
+            schema.is_marked(index, "replica")
         ]);
         self.add("_indexes", row);
         for (key, number) in keys.iter().zip(1..) {
-            let head = column_head(Address::of_column(index.oid, number), &key.column);
+            let head = column_head(schema, Address::of_column(index.oid, number), &key.column);
             self.add("_columns", joined(head, json!([false, -1, null, "", "", null])));
         }
         self.describe(
@@ -279,11 +282,8 @@ impl Rows<'_> {
     }
 }
 
-fn source<'p>(table: &Table, part: &'p Part) -> &'p str {
-    part.source
-        .as_ref()
-        .filter(|_| !table.is_mysql())
-        .unwrap_or(&part.sql)
+fn source(part: &Part) -> &str {
+    part.source.as_ref().unwrap_or(&part.sql)
 }
 
 fn included(options: &Options) -> String {

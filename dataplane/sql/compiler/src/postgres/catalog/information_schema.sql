@@ -5,7 +5,8 @@ FROM _relations r JOIN _schemas s ON s.oid = namespace;
 -- How the standard describes a type. That is the base type for a domain.
 CREATE VIEW _described AS
 SELECT t.oid, u.oid AS udt, u.name AS udt_name, s.name AS udt_schema, t.modifier AS domain_modifier,
-  (CASE WHEN u.category = 'A' THEN 'ARRAY' WHEN u.namespace = 11 THEN u.path ELSE 'USER-DEFINED' END)::varchar AS data_type,
+  (CASE WHEN u.category = 'A' THEN 'ARRAY' WHEN u.namespace = 11 THEN u.path ELSE 'USER-DEFINED' END)::varchar
+  AS data_type,
   CASE t.kind WHEN 'd' THEN t.name END AS domain_name, CASE t.kind WHEN 'd' THEN own.name END AS domain_schema,
   t.is_required AS is_never_null, t.forms AS default_forms
 FROM _types t JOIN _types u ON u.oid = CASE t.kind WHEN 'd' THEN t.base ELSE t.oid END
@@ -19,7 +20,8 @@ FROM pg_namespace;
 
 CREATE VIEW information_schema.tables AS
 SELECT catalog_name AS table_catalog, schema_name AS table_schema, name AS table_name,
-  (CASE WHEN persistence = 't' THEN 'LOCAL TEMPORARY' WHEN kind = 'v' THEN 'VIEW' ELSE 'BASE TABLE' END)::varchar AS table_type,
+  (CASE WHEN persistence = 't' THEN 'LOCAL TEMPORARY' WHEN kind = 'v' THEN 'VIEW' ELSE 'BASE TABLE' END)::varchar
+  AS table_type,
   NULL::name AS self_referencing_column_name, NULL::varchar AS reference_generation,
   NULL::name AS user_defined_type_catalog, NULL::name AS user_defined_type_schema, NULL::name AS user_defined_type_name,
   _yes(kind = 'r') AS is_insertable_into, _yes(false) AS is_typed, NULL::varchar AS commit_action
@@ -100,7 +102,8 @@ FROM pg_sequence JOIN _named ON oid = seqrelid
 WHERE seqrelid NOT IN (SELECT objid FROM pg_depend WHERE classid = 1259 AND deptype = 'i');
 
 CREATE VIEW information_schema.routines AS
-SELECT current_database() AS specific_catalog, s.name AS specific_schema, (r.name || '_' || r.oid)::name AS specific_name,
+SELECT current_database() AS specific_catalog, s.name AS specific_schema, (r.name || '_' || r.oid)::name
+  AS specific_name,
   current_database() AS routine_catalog, s.name AS routine_schema, r.name AS routine_name,
   (CASE kind WHEN 'p' THEN 'PROCEDURE' ELSE 'FUNCTION' END)::varchar AS routine_type, data_type,
   CASE kind WHEN 'f' THEN current_database() END AS type_udt_catalog, udt_schema AS type_udt_schema,
@@ -113,11 +116,13 @@ SELECT current_database() AS specific_catalog, s.name AS specific_schema, (r.nam
 FROM _routines r JOIN _schemas s ON s.oid = namespace LEFT JOIN _described t ON t.oid = result AND kind = 'f';
 
 CREATE VIEW information_schema.parameters AS
-SELECT current_database() AS specific_catalog, s.name AS specific_schema, (r.name || '_' || r.oid)::name AS specific_name,
+SELECT current_database() AS specific_catalog, s.name AS specific_schema, (r.name || '_' || r.oid)::name
+  AS specific_name,
   place::int4 AS ordinal_position,
   (CASE coalesce(modes[place::int4], 'i') WHEN 'i' THEN 'IN' WHEN 'b' THEN 'INOUT' ELSE 'OUT' END)::varchar
     AS parameter_mode,
-  _yes(false) AS is_result, _yes(false) AS as_locator, nullif(names[place::int4], '')::name AS parameter_name, data_type,
+  _yes(false) AS is_result, _yes(false) AS as_locator, nullif(names[place::int4], '')::name AS parameter_name,
+  data_type,
   NULL::int4 AS character_maximum_length, NULL::int4 AS numeric_precision, NULL::int4 AS numeric_scale,
   current_database() AS udt_catalog, udt_schema, udt_name, defaults[place::int4]::varchar AS parameter_default
 FROM _routines r JOIN _schemas s ON s.oid = namespace
@@ -161,7 +166,8 @@ CREATE VIEW information_schema.key_column_usage AS
 SELECT catalog_name AS constraint_catalog, schema_name AS constraint_schema, c.name AS constraint_name,
   catalog_name AS table_catalog, schema_name AS table_schema, r.name AS table_name, a.name AS column_name,
   k.place::int4 AS ordinal_position,
-  (SELECT array_position(i.keys, c.parent_keys[k.place::int4]) + 1 FROM _indexes i WHERE c.kind = 'f' AND i.oid = c.index)
+  (SELECT array_position(i.keys, c.parent_keys[k.place::int4]) + 1 FROM _indexes i WHERE c.kind = 'f'
+  AND i.oid = c.index)
     AS position_in_unique_constraint
 FROM _constraints c JOIN _named r ON r.oid = c.relation CROSS JOIN unnest(c.keys) WITH ORDINALITY AS k (number, place)
   JOIN _columns a ON a.relation = c.relation AND a.number = k.number

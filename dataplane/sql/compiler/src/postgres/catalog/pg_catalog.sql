@@ -11,7 +11,7 @@ SELECT oid, name AS relname, namespace AS relnamespace, row_type AS reltype, 0::
   0 AS relallvisible, 0::oid AS reltoastrelid, has_index AS relhasindex, false AS relisshared,
   persistence AS relpersistence, kind AS relkind, width AS relnatts, checks AS relchecks, kind = 'v' AS relhasrules,
   has_triggers AS relhastriggers, false AS relhassubclass, false AS relrowsecurity, false AS relforcerowsecurity,
-  true AS relispopulated, (CASE kind WHEN 'r' THEN 'd' ELSE 'n' END)::"char" AS relreplident, false AS relispartition,
+  true AS relispopulated, replica_identity AS relreplident, false AS relispartition,
   0::oid AS relrewrite, 0::oid AS relfrozenxid, 0::oid AS relminmxid, NULL::text[] AS relacl, options AS reloptions,
   NULL::text AS relpartbound
 FROM _relations;
@@ -44,8 +44,9 @@ FROM _types;
 CREATE VIEW pg_index AS
 SELECT oid AS indexrelid, relation AS indrelid, cardinality(keys)::int2 AS indnatts,
   cardinality(options)::int2 AS indnkeyatts, is_unique AS indisunique, false AS indnullsnotdistinct,
-  is_primary AS indisprimary, false AS indisexclusion, true AS indimmediate, false AS indisclustered, true AS indisvalid,
-  false AS indcheckxmin, true AS indisready, true AS indislive, false AS indisreplident, keys AS indkey,
+  is_primary AS indisprimary, false AS indisexclusion, true AS indimmediate, is_clustered AS indisclustered, true
+  AS indisvalid,
+  false AS indcheckxmin, true AS indisready, true AS indislive, is_replica_identity AS indisreplident, keys AS indkey,
   collations AS indcollation, classes AS indclass, options AS indoption,
   expressions AS indexprs, predicate AS indpred
 FROM _indexes;
@@ -70,14 +71,16 @@ SELECT oid, name AS proname, namespace AS pronamespace, 10::oid AS proowner, lan
   NULL::text AS probin, NULL::text AS prosqlbody, settings AS proconfig, NULL::text[] AS proacl
 FROM _routines
 UNION ALL
-SELECT oid, name, 11::oid, 10::oid, 12::oid, 1::float4, 0::float4, 0::oid, 0::regproc, kind, false, false, false, is_set,
+SELECT oid, name, 11::oid, 10::oid, 12::oid, 1::float4, 0::float4, 0::oid, 0::regproc, kind, false, false, false,
+  is_set,
   volatility, 's', cardinality(inputs)::int2, 0::int2, result, inputs, NULL, NULL, NULL, NULL, NULL, name::text, NULL,
   NULL, NULL, NULL
 FROM _built_ins;
 
 -- What `regproc` and `regprocedure` need.
 CREATE VIEW _functions AS
-SELECT r.oid, r.name, s.name AS schema_name, path, is_visible, inputs FROM _routines r JOIN _schemas s ON s.oid = namespace
+SELECT r.oid, r.name, s.name AS schema_name, path, is_visible, inputs FROM _routines r
+  JOIN _schemas s ON s.oid = namespace
 UNION ALL SELECT oid, name, 'pg_catalog', name::text, true, inputs FROM _built_ins;
 
 CREATE VIEW pg_language AS

@@ -10,6 +10,7 @@ use super::{CLASS, PROC, TRIGGER, TYPE};
 use crate::schema::Table;
 use crate::schema::definitions::{Action, Parameter, Returns, Routine, Trigger};
 use crate::sql::{list, string};
+use orion_sql_types::Type;
 use orion_sql_types::functions::quote_identifier;
 use serde_json::json;
 
@@ -75,6 +76,14 @@ fn unusual_options(routine: &Routine) -> String {
 }
 
 impl Rows<'_> {
+    /// The oid and the name of a type as a routine declares it.
+    fn declared(&self, ty: Type, domain: Option<u32>) -> (u32, String) {
+        match self.schema.domain(domain) {
+            Some(domain) => (domain.oid, self.schema.shown_path(&domain.name)),
+            None => (ty.oid(), self.schema.type_name(ty)),
+        }
+    }
+
     /// A parameter as a definition has it, without its default.
     fn parameter(&self, routine: &Routine, parameter: &Parameter) -> String {
         let mode = match parameter.mode {
@@ -89,7 +98,7 @@ impl Rows<'_> {
         format!(
             "{mode}{}{}",
             name.unwrap_or_default(),
-            self.schema.type_name(parameter.ty)
+            self.declared(parameter.ty, parameter.domain).1
         )
     }
 
@@ -97,7 +106,7 @@ impl Rows<'_> {
     fn result(&mut self, routine: &Routine) -> (u32, String) {
         let schema = self.schema;
         let address = Address::new(PROC, routine.oid);
-        let outputs = Vec::from_iter(routine.outputs().map(|output| output.ty));
+        let outputs = Vec::from_iter(routine.outputs());
         let (oid, name) = match (&routine.returns, &outputs[..]) {
             (Returns::Trigger, _) => (TRIGGER_TYPE, "trigger".to_owned()),
             (Returns::Row(table), _) => {
@@ -105,10 +114,11 @@ impl Rows<'_> {
                 self.depend(address, Address::new(TYPE, oid), Dependency::Normal);
                 (oid, schema.shown_path(table))
             }
-            (Returns::Value(ty), _) | (Returns::Outputs, [ty]) => {
-                self.use_type(address, *ty, None);
-                (ty.oid(), schema.type_name(*ty))
+            (Returns::Value(ty), _) => {
+                self.use_type(address, *ty, routine.domain);
+                self.declared(*ty, routine.domain)
             }
+            (Returns::Outputs, [only]) => self.declared(only.ty, only.domain),
             (Returns::Outputs, []) => (VOID_TYPE, "void".to_owned()),
             (Returns::Outputs, _) => (RECORD_TYPE, "record".to_owned()),
         };
@@ -160,7 +170,7 @@ impl Rows<'_> {
         let parameters = &routine.parameters;
         let (mut defaults, mut declared, mut identifying) = (Vec::new(), Vec::new(), Vec::new());
         for parameter in parameters {
-            self.use_type(address, parameter.ty, None);
+            self.use_type(address, parameter.ty, parameter.domain);
             let default = parameter
                 .default
                 .as_ref()
@@ -186,7 +196,11 @@ impl Rows<'_> {
             if routine.is_procedure { "p" } else { "f" },
             routine.is_set,
             result,
-            Vec::from_iter(routine.inputs().map(|input| input.ty.oid())),
+            Vec::from_iter(
+                routine
+                    .inputs()
+                    .map(|input| self.declared(input.ty, input.domain).0)
+            ),
             if routine.is_sql {
                 SQL_LANGUAGE
             } else {
@@ -202,7 +216,11 @@ impl Rows<'_> {
                 .and_then(|word| word.get(..1))
                 .unwrap_or("u")
                 .to_ascii_lowercase(),
-            has_outputs.then(|| Vec::from_iter(parameters.iter().map(|parameter| parameter.ty.oid()))),
+            has_outputs.then(|| Vec::from_iter(
+                parameters
+                    .iter()
+                    .map(|parameter| self.declared(parameter.ty, parameter.domain).0)
+            )),
             has_outputs.then(|| Vec::from_iter(parameters.iter().map(|parameter| parameter.mode))),
             has_names.then(|| Vec::from_iter(parameters.iter().map(|parameter| &parameter.name))),
             defaults,

@@ -3,15 +3,17 @@
 //! This file has what all objects share: schemas, dependencies and comments. pg_dump orders a dump by the
 //! dependencies.
 
+use super::expressions::Expression;
 use super::{
     CATALOG, CLASS, ENTRIES, EXTENSION, INFORMATION, NAMESPACE, PROC, RELATIONS, TYPE, built_in, oid_of,
 };
 use crate::postgres::extensions::{EXTENSIONS, Extension};
 use crate::schema::definitions::{Definition, OIDS};
-use crate::schema::{PUBLIC, Schema};
+use crate::schema::{Clause, PUBLIC, Schema, Table};
+use orion_sql_types::Type;
 use orion_sql_types::functions::quote_identifier;
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 pub(super) const CATALOG_OID: u32 = 11;
@@ -30,6 +32,10 @@ pub(super) struct Rows<'a> {
     pub classes: Vec<Value>,
     /// The names of the extensions whose objects the definitions use.
     pub extensions: BTreeSet<&'static str>,
+    /// The defaults that were read, by their sources and types. Many columns have the same.
+    pub defaults: HashMap<(String, Type), Expression>,
+    /// The names in lower case of the tables that foreign keys refer to.
+    pub parents: BTreeSet<String>,
 }
 
 /// How `pg_depend` and `pg_description` name an object.
@@ -75,7 +81,16 @@ pub(super) enum Dependency {
 
 /// The rows of each of the [`RELATIONS`].
 pub(crate) fn rows(schema: &Schema) -> Vec<Arc<str>> {
+    let references = schema
+        .tables
+        .values()
+        .flat_map(Table::clauses)
+        .filter_map(Clause::reference);
     let mut rows = Rows {
+        defaults: HashMap::new(),
+        parents: references
+            .map(|reference| reference.table.to_ascii_lowercase())
+            .collect(),
         schema,
         relations: BTreeMap::new(),
         dependencies: BTreeSet::new(),
@@ -126,12 +141,18 @@ pub(super) fn joined(mut first: Value, mut second: Value) -> Value {
 
 impl Rows<'_> {
     pub fn add(&mut self, relation: &'static str, row: Value) {
-        debug_assert_eq!(
-            row.as_array().map(Vec::len),
-            RELATIONS
-                .iter()
-                .find(|(name, _)| name == relation)
-                .map(|(_, columns)| columns.split(", ").count()),
+        let width = || {
+            Some(
+                RELATIONS
+                    .iter()
+                    .find(|(name, _)| name == relation)?
+                    .1
+                    .split(", ")
+                    .count(),
+            )
+        };
+        debug_assert!(
+            self.relations.contains_key(relation) || row.as_array().map(Vec::len) == width(),
             "{relation}"
         );
         self.relations.entry(relation).or_default().push(row);
@@ -211,7 +232,7 @@ impl Rows<'_> {
             let head = json!([oid_of(name), own, self.namespace(schema), name, schema == CATALOG]);
             self.add(
                 "_relations",
-                joined(head, json!(["v", "p", 0, 0, 0, null, null, 0, false, false])),
+                joined(head, json!(["v", "p", 0, 0, 0, null, null, 0, false, false, "n"])),
             );
         }
     }

@@ -10,9 +10,10 @@ use crate::postgres::define::views::with_names;
 use crate::reader;
 use crate::schema::definitions::Sequence;
 use crate::schema::{Clause, Column, Constraint, Numbering, OIDS_PER_OBJECT, Rule, Table};
+use crate::schema::{Index, Schema};
 use crate::sql::{list, string};
 use orion_sql_types::functions::quote_identifier;
-use orion_sql_types::{Base, Zone};
+use orion_sql_types::{Base, Type, Zone};
 use serde_json::{Value, json};
 
 const HEAP: u32 = 2;
@@ -53,18 +54,30 @@ pub(super) fn persistence(table: &Table) -> char {
 
 /// The parameters of storage, as in `fillfactor=70`.
 pub(super) fn options(text: &str) -> Option<Vec<&str>> {
-    (!text.is_empty()).then(|| text.split(',').collect())
+    Some(Vec::from_iter(
+        text.split(',').filter(|option| !option.is_empty()),
+    ))
+    .filter(|all| !all.is_empty())
 }
 
-pub(super) fn column_collation(column: &Column) -> u32 {
-    let named = COLLATIONS
-        .iter()
-        .find(|(name, _)| *name == column.extras.collation);
-    named.map_or(collation(column.ty), |(_, oid)| *oid)
+/// The oid of the collation that a definition names, or else that of the type.
+pub(super) fn named_collation(name: &str, ty: Type) -> u32 {
+    let named = COLLATIONS.iter().find(|(known, _)| *known == name);
+    named.map_or(collation(ty), |(_, oid)| *oid)
+}
+
+pub(super) fn column_collation(schema: &Schema, column: &Column) -> u32 {
+    let domain = schema
+        .domain(column.extras.domain)
+        .filter(|_| column.extras.collation.is_empty());
+    named_collation(
+        domain.map_or(&column.extras.collation, |domain| &domain.collation),
+        column.ty,
+    )
 }
 
 /// The columns of `_columns` up to `storage`.
-pub(super) fn column_head(address: Address, column: &Column) -> Value {
+pub(super) fn column_head(schema: &Schema, address: Address, column: &Column) -> Value {
     let (ty, extras) = (column.ty, &column.extras);
     let modifier = if ty.base == Base::Enum || extras.domain.is_some() {
         -1
@@ -78,32 +91,36 @@ pub(super) fn column_head(address: Address, column: &Column) -> Value {
         column.name,
         extras.domain.unwrap_or(ty.oid()),
         modifier,
-        column_collation(column),
+        column_collation(schema, column),
         storage
     ])
 }
 
-/// The expression of a clause in PostgreSQL's dialect, or else in SQLite's.
-fn source<'c>(table: &Table, clause: &'c Clause) -> &'c str {
-    clause
-        .source
-        .as_ref()
-        .filter(|_| !table.is_mysql())
-        .unwrap_or(&clause.expression)
+/// The expression of a clause as the client wrote it, in whichever dialect.
+fn source(clause: &Clause) -> &str {
+    clause.source.as_ref().unwrap_or(&clause.expression)
 }
 
 /// The default of a column. A number that another dialect stores for a boolean must not stay a number.
-fn default_source(table: &Table, column: &Column, clause: &Clause) -> String {
-    match source(table, clause).trim_matches(['(', ')']) {
+fn default_source(column: &Column, clause: &Clause) -> String {
+    match source(clause).trim_matches(['(', ')']) {
         digit @ ("0" | "1") if column.ty.is(Base::Bool) => string(digit),
-        _ => source(table, clause).to_owned(),
+        _ => source(clause).to_owned(),
     }
 }
 
 impl Rows<'_> {
     /// Reads an expression of an object, which depends on what that names.
     pub fn expression(&mut self, object: Address, source: &str, subject: Subject<'_>) -> Expression {
-        let expression = Expression::new(source, subject, self.schema);
+        let read = || Expression::new(source, subject, self.schema);
+        let expression = match subject {
+            Subject::Default(ty) => self
+                .defaults
+                .entry((source.to_owned(), ty))
+                .or_insert_with(read)
+                .clone(),
+            _ => read(),
+        };
         self.depend_on_all(object, expression.used.iter().copied());
         self.extensions.extend(&expression.extensions);
         expression
@@ -114,7 +131,8 @@ impl Rows<'_> {
         let address = Address::new(CLASS, table.oid);
         let comment = Rows::comment(schema, &table.name, "");
         if let Some(options) = table.extras.sequence {
-            return self.sequence(address, &table.name, options, table, comment);
+            let owner = schema.owner_of(&table.name).map_or(table, |(owner, _)| owner);
+            return self.sequence(address, &table.name, options, owner, comment);
         }
         let keys = schema.keys(table);
         let constraints = schema.constraints(table);
@@ -125,7 +143,7 @@ impl Rows<'_> {
         // PostgreSQL has triggers for foreign keys, and psql only looks for those keys in a table with triggers.
         let has_triggers = !schema.triggers_of(&table.name).is_empty()
             || table.clauses().any(|clause| clause.reference().is_some())
-            || schema.references_to(&table.name).next().is_some();
+            || self.parents.contains(&table.name.to_ascii_lowercase());
         let definition = self.view_definition(table);
         let (kind, method) = if definition.is_some() {
             ('v', 0)
@@ -138,11 +156,12 @@ impl Rows<'_> {
             table.columns.len(),
             row_type(table),
             method,
-            options(&table.extras.parameters),
+            options(schema.parameters(table)),
             definition,
             checks,
             !keys.is_empty(),
-            has_triggers
+            has_triggers,
+            replica_identity(schema, table, &keys)
         ]);
         let head = self.head(address, &table.name);
         self.add("_relations", joined(head, facts));
@@ -168,11 +187,7 @@ impl Rows<'_> {
     /// Returns the query of a view. Its rule, which has the view's oid, depends on what the query names.
     fn view_definition(&mut self, table: &Table) -> Option<String> {
         let view = table.view.as_ref()?;
-        let source = view
-            .source
-            .as_ref()
-            .filter(|_| !table.is_mysql())
-            .unwrap_or(&view.query);
+        let source = view.source.as_ref().unwrap_or(&view.query);
         let stored = self.schema.without_path();
         let zone = Zone::default();
         let mut analyzer = Analyzer::new(stored, &zone, Destination::Schema, Vec::new());
@@ -185,6 +200,21 @@ impl Rows<'_> {
         let rule = Address::new(REWRITE, table.oid);
         self.depend(rule, Address::new(CLASS, table.oid), Dependency::Internal);
         self.depend_on_all(rule, analyzer.used_oids());
+        // A query that groups by a primary key may show the other columns, so a dump needs that key first.
+        let used = analyzer.used_oids();
+        let groups = crate::schema::tokens::words(&view.query)
+            .windows(2)
+            .any(|pair| pair == ["group", "by"]);
+        let tables = stored
+            .tables
+            .values()
+            .filter(|table| groups && used.contains(&table.oid));
+        for key in tables
+            .flat_map(|table| stored.keys(table))
+            .filter(|key| key.role == crate::schema::Role::Primary)
+        {
+            self.depend(rule, Address::new(CONSTRAINT, key.oid), Dependency::Normal);
+        }
         self.extensions.extend(analyzer.used_extensions());
         Some(format!(
             " {};",
@@ -192,7 +222,7 @@ impl Rows<'_> {
         ))
     }
 
-    /// `table` is the sequence itself, or the table whose rowids it stands for.
+    /// `table` is the owner of the sequence, or else the sequence itself.
     fn sequence(
         &mut self,
         address: Address,
@@ -206,7 +236,7 @@ impl Rows<'_> {
             "_relations",
             joined(
                 head,
-                json!(["S", persistence(table), 3, 0, 0, null, null, 0, false, false]),
+                json!(["S", persistence(table), 3, 0, 0, null, null, 0, false, false, "n"]),
             ),
         );
         let Sequence {
@@ -273,12 +303,10 @@ impl Rows<'_> {
                 .map(|name| format!("nextval({})", string(&self.schema.full_path(&name)))),
             None => column
                 .clause(&Rule::Default)
-                .map(|clause| default_source(table, column, clause)),
+                .map(|clause| default_source(column, clause)),
         };
         let expression = match generated {
-            Some(clause) => {
-                Some(self.expression(address, self::source(table, clause), Subject::Columns(table)))
-            }
+            Some(clause) => Some(self.expression(address, self::source(clause), Subject::Columns(table))),
             None => source.map(|source| self.expression(default, &source, Subject::Default(column.ty))),
         };
         if expression.is_some() {
@@ -287,12 +315,15 @@ impl Rows<'_> {
         let facts = json!([
             column.is_required() || primary.contains(&address.column),
             column.extras.statistics.unwrap_or(-1),
-            expression.map(|expression| forms(|style| expression.node.text(style))),
+            expression.map(|expression| expression.stored_forms(column.ty)),
             String::from_iter(identity(column)),
             generated.map_or("", |_| if column.extras.is_virtual { "v" } else { "s" }),
             sequence
         ]);
-        self.add("_columns", joined(column_head(address, column), facts));
+        self.add(
+            "_columns",
+            joined(column_head(self.schema, address, column), facts),
+        );
         self.use_type(address, column.ty, column.extras.domain);
         let comment = Rows::comment(self.schema, &table.name, &format!("column {}", column.name));
         self.describe(address, comment.or(Some(&column.extras.comment)));
@@ -365,7 +396,7 @@ impl Rows<'_> {
                 &Vec::from_iter(used.map(|(_, number)| number)),
             );
             let node = self
-                .expression(address, source(table, clause), Subject::Columns(table))
+                .expression(address, source(clause), Subject::Columns(table))
                 .node;
             self.check(head, Check { node, is_valid });
         }
@@ -408,6 +439,16 @@ impl Rows<'_> {
         self.add("_constraints", joined(head, facts));
         self.depend_on_all(address, [parent.oid, index]);
     }
+}
+
+/// The catalog's letter for a table's REPLICA IDENTITY.
+fn replica_identity<'s>(schema: &'s Schema, table: &Table, keys: &[Index]) -> &'s str {
+    let usual = match () {
+        () if table.view.is_some() => "n",
+        () if keys.iter().any(|key| schema.is_marked(key, "replica")) => "i",
+        () => "d",
+    };
+    Rows::comment(schema, &table.name, "identity").unwrap_or(usual)
 }
 
 fn identity(column: &Column) -> Option<char> {

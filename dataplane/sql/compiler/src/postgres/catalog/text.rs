@@ -29,6 +29,8 @@ pub(super) enum Node {
     Cast(Box<Node>, String),
     /// A conversion to or from text, or one that changes no value.
     Relabel(Box<Node>, String),
+    /// A conversion to the type of a column, which does not show.
+    Stored(Box<Node>),
     /// The left operand, if there is one, the symbol, and the right operand.
     Operator(Option<Box<Node>>, String, Box<Node>),
     /// An operand, and words such as IS NULL.
@@ -54,6 +56,7 @@ impl Node {
                 return format!("({})::{ty}", node.text(style));
             }
             Node::Cast(node, ty) | Node::Relabel(node, ty) => return format!("{}::{ty}", operand(node)),
+            Node::Stored(node) => return operand(node),
             Node::InZone(time, zone) => return format!("({} AT TIME ZONE {})", operand(time), operand(zone)),
             Node::Written(text) => text.clone(),
             Node::Operator(Some(left), symbol, right) => {

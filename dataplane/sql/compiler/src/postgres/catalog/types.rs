@@ -3,8 +3,7 @@
 use super::built_in::{ARRAY_INPUT, DOMAIN_INPUT, ENUM_INPUT, PSEUDO_TYPES, RECORD_INPUT, input_of};
 use super::expressions::Subject;
 use super::rows::{Address, CATALOG_OID, Dependency, Rows, joined};
-use super::tables::Check;
-use super::text::forms;
+use super::tables::{Check, named_collation};
 use super::{CLASS, CONSTRAINT, TYPE};
 use crate::postgres::extensions;
 use crate::schema::definitions::{Domain, Enum, OIDS};
@@ -47,14 +46,14 @@ pub(super) fn storage(ty: Type) -> char {
 }
 
 /// The columns of `_types` from `size` to `collation_oid`.
-fn traits(ty: Type) -> Value {
+fn traits(ty: Type, collation: &str) -> Value {
     let size = if ty.is(Base::Enum) { 4 } else { ty.size() };
     json!([
         size,
         char::from(ty.category() as u8),
         ty.is_preferred(),
         storage(ty),
-        collation(ty)
+        named_collation(collation, ty)
     ])
 }
 
@@ -98,7 +97,7 @@ impl Rows<'_> {
             ]);
             let element = if ty.is_array() { ty.element().oid() } else { 0 };
             let links = json!([input_of(ty), element, ty.array().map_or(0, Type::oid), 0]);
-            self.add_type(head, 'b', traits(ty), links, without_base());
+            self.add_type(head, 'b', traits(ty, ""), links, without_base());
         }
         for (oid, name) in PSEUDO_TYPES {
             let head = json!([oid, name, CATALOG_OID, quote_identifier(name), true]);
@@ -160,7 +159,7 @@ impl Rows<'_> {
         self.add_type(
             head,
             'e',
-            traits(ty),
+            traits(ty, ""),
             json!([ENUM_INPUT, 0, oid + 1, 0]),
             without_base(),
         );
@@ -179,15 +178,21 @@ impl Rows<'_> {
         let default = domain
             .default
             .as_ref()
-            .map(|source| self.expression(address, source, Subject::Default(ty)).node);
+            .map(|source| self.expression(address, source, Subject::Default(ty)));
         let modifier = if ty.base == Base::Enum { -1 } else { ty.modifier };
         let base = json!([
             ty.oid(),
             modifier,
             domain.is_required,
-            default.map(|node| forms(|style| node.text(style)))
+            default.map(|default| default.stored_forms(ty))
         ]);
-        self.add_type(head, 'd', traits(ty), json!([DOMAIN_INPUT, 0, oid + 1, 0]), base);
+        self.add_type(
+            head,
+            'd',
+            traits(ty, &domain.collation),
+            json!([DOMAIN_INPUT, 0, oid + 1, 0]),
+            base,
+        );
         self.use_type(address, ty, None);
         let namespace = self.namespace(self.schema.split(&domain.name).0);
         for ((name, source), check) in domain.checks.iter().zip(first_part_oid(oid)..) {

@@ -160,7 +160,7 @@ fn has_part(schema: &Schema, owner: &str, key: &str) -> bool {
     };
     match kind {
         "column" => table.position(name).is_some(),
-        "index" => has_key(),
+        "index" | "cluster" | "replica" => has_key(),
         "constraint" | "unvalidated" => {
             has_key()
                 || schema

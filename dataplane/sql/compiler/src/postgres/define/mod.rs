@@ -3,6 +3,8 @@
 mod comments;
 mod routines;
 pub(crate) mod sequences;
+mod sources;
+mod storage;
 mod triggers;
 mod types;
 pub(crate) mod views;
@@ -30,6 +32,7 @@ pub(crate) const HANDLERS: &[(&str, Handler)] = &[
     ("CREATE SCHEMA", |change, reader, _| change.create_schema(reader)),
     ("CREATE EXTENSION", |change, reader, _| change.create_extension(reader)),
     ("CREATE SEQUENCE", |change, reader, _| change.create_sequence(reader)),
+    ("CREATE UNLOGGED SEQUENCE", |change, reader, _| change.create_sequence(reader)),
     ("CREATE TYPE", |change, reader, _| change.create_enum(reader)),
     ("CREATE DOMAIN", |change, reader, _| change.create_domain(reader)),
     ("CREATE FUNCTION", |change, reader, _| change.create_routine(reader, false, false)),

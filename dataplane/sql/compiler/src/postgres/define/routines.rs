@@ -20,14 +20,14 @@ fn invalid(message: &str) -> Error {
 
 impl Change<'_> {
     /// The type of a parameter or a result has no length or precision.
-    fn parameter_type(&self, reader: &mut Reader) -> Result<Type> {
+    fn parameter_type(&self, reader: &mut Reader) -> Result<(Type, Option<u32>)> {
         let is_copied = (1..7).any(|ahead| reader.parser.peek_nth_token_ref(ahead).token == Token::Mod)
             && reader.parser.peek_nth_token_ref(1).token == Token::Period;
         if is_copied {
             let path = reader.path()?;
             reader.expect("% TYPE")?;
             let text = Vec::from_iter(path.iter().map(|part| crate::sql::quoted(part))).join(".");
-            return Ok(self.schema.declared(&format!("{text}%type"))?[0].1.plain());
+            return Ok((self.schema.declared(&format!("{text}%type"))?[0].1.plain(), None));
         }
         match reader.ty(&self.schema)? {
             (ty, _) if ty.base == Base::Record || ty.base > Base::Void => {
@@ -43,7 +43,7 @@ impl Change<'_> {
                     "a domain with constraints as a parameter or a result",
                 ))
             }
-            (ty, _) => Ok(ty.plain()),
+            (ty, domain) => Ok((ty.plain(), domain)),
         }
     }
 
@@ -65,12 +65,13 @@ impl Change<'_> {
             Some("IN") | None => 'i',
             Some(_) => 'b',
         };
-        let ty = self.parameter_type(reader)?;
+        let (ty, domain) = self.parameter_type(reader)?;
         let default = reader
             .take_any(&["DEFAULT", "="])
             .map(|_| reader.expr())
             .transpose()?;
         Ok(Parameter {
+            domain,
             name,
             mode,
             ty,
@@ -111,7 +112,8 @@ impl Change<'_> {
             (name, Some(table)) if Type::parse(name).is_none() => Returns::Row(table.name.clone()),
             _ => {
                 reader.return_to(start);
-                let ty = self.parameter_type(reader)?;
+                let (ty, domain) = self.parameter_type(reader)?;
+                routine.domain = domain;
                 if has_outputs {
                     Returns::Outputs
                 } else {
@@ -148,7 +150,12 @@ impl Change<'_> {
                     .options
                     .push(format!("{word} {}", reader.constant()?.to_ascii_uppercase()));
             }
-            Some("LEAKPROOF" | "NOT LEAKPROOF") => {}
+            Some(word @ ("LEAKPROOF" | "NOT LEAKPROOF")) => {
+                routine.options.retain(|own| own != "LEAKPROOF");
+                routine
+                    .options
+                    .extend((word == "LEAKPROOF").then(|| word.to_owned()));
+            }
             Some(word) => routine.is_strict = !word.starts_with("CALLED"),
         }
         Ok(true)
@@ -204,6 +211,7 @@ impl Change<'_> {
             return Err(Error::unsupported("a procedure with OUT parameters"));
         }
         Program::of_routine(&routine)?;
+        self.notifies = self.schema.reaches(&routine.body, "pg_notify NOTIFY");
         let old = self
             .schema
             .routines()

@@ -33,7 +33,11 @@ impl Change<'_> {
         });
         trigger.events.dedup();
         reader.expect("ON")?;
-        let table = self.draft(self.schema.table(&reader.path()?)?)?.table;
+        let table = self.schema.table(&reader.path()?)?;
+        if table.view.is_some() {
+            return Err(Error::unsupported("a trigger on a view"));
+        }
+        let table = self.draft(table)?.table;
         (trigger.columns, trigger.table) = (spelled(&table, &trigger.columns)?, table.name);
         let level = reader.take_any(&["FOR EACH ROW", "FOR ROW", "FOR EACH STATEMENT", "FOR STATEMENT"]);
         trigger.is_for_row = level.is_some_and(|level| level.ends_with("ROW"));
@@ -82,6 +86,9 @@ impl Change<'_> {
             )),
             None if name.trim_start_matches("pg_catalog.") == "tsvector_update_trigger" => {
                 Ok(Action::UpdateVector)
+            }
+            None if name.ends_with("_updates_trigger") || name.ends_with("_update_trigger_column") => {
+                Err(Error::unsupported(format_args!("the function {name}()")))
             }
             None => Err(Error::new(
                 state::UNDEFINED_FUNCTION,

@@ -85,8 +85,8 @@ impl Change<'_> {
             is_required: false,
             default: None,
             checks: Vec::new(),
+            collation: collation(reader)?.unwrap_or_default(),
         };
-        collation(reader)?;
         while !reader.is_at_end() {
             self.constrain_domain(reader, &mut domain)?;
         }
@@ -151,34 +151,14 @@ impl Change<'_> {
         let mut definition = self.named_type(&reader.path()?)?.clone();
         match &mut definition {
             _ if reader.take("OWNER TO") => drop(reader.name()?),
-            Definition::Enum(Enum { name, oid, .. }) | Definition::Domain(Domain { name, oid, .. })
+            Definition::Enum(Enum { name, .. }) | Definition::Domain(Domain { name, .. })
                 if reader.sees("RENAME TO") =>
             {
                 reader.expect("RENAME TO")?;
-                let (old, new, oid) = (
-                    name.clone(),
-                    self.free_type_name(self.schema.beside(name, &reader.name()?))?,
-                    *oid,
-                );
-                name.clone_from(&new);
+                let new = self.free_type_name(self.schema.beside(name, &reader.name()?))?;
+                let (before, old) = (self.schema.clone(), std::mem::replace(name, new.clone()));
                 self.define(definition);
-                // A default names its type.
-                let casts =
-                    [&old, &new].map(|name| format!("::{}", self.schema.without_path().shown_path(name)));
-                return self.change_columns(&|change, column| {
-                    let source = column
-                        .clause(&crate::schema::Rule::Default)
-                        .and_then(|clause| clause.source.clone());
-                    let Some(source) =
-                        source.filter(|source| has_type(column, oid) && source.contains(&casts[0]))
-                    else {
-                        return Ok(false);
-                    };
-                    let source = source.replace(&casts[0], &format!("::{}", change.schema.full_path(&new)));
-                    change
-                        .set_default(column, &reader::read(&source, Reader::expr)?)
-                        .map(|()| true)
-                });
+                return self.rename_type_in_sources(&before, &old, &new);
             }
             Definition::Enum(found) => self.alter_enum(reader, found)?,
             Definition::Domain(domain) => return self.alter_domain(reader, domain.clone()),
@@ -324,7 +304,11 @@ impl Change<'_> {
             let is_dependent = match other {
                 Definition::Domain(domain) => is_it(domain.ty),
                 Definition::Routine(routine) => {
-                    routine.parameters.iter().any(|parameter| is_it(parameter.ty))
+                    routine.domain == Some(oid)
+                        || routine
+                            .parameters
+                            .iter()
+                            .any(|parameter| is_it(parameter.ty) || parameter.domain == Some(oid))
                         || matches!(routine.returns, Returns::Value(ty) if is_it(ty))
                 }
                 _ => false,

@@ -228,7 +228,7 @@ impl Change<'_> {
                 (Some(unnamed(sql.clone())) == expected).then_some((source, sql))
             };
             let mut all = variants(source, before.split(old).1, before.split(new).1).into_iter();
-            if let Some((source, query)) = all.find_map(fitting) {
+            if let Some((source, query)) = all.find_map(fitting).filter(|(own, _)| own != source) {
                 let view = crate::schema::View {
                     query,
                     source: Some(source),

@@ -155,6 +155,10 @@ impl Document<'_> {
                     let rest = std::iter::from_fn(|| letters.next_if(|letter| is_letter(*letter)));
                     let word = String::from_iter([first].into_iter().chain(rest));
                     let is_prefix = letters.next_if_eq(&'*').is_some();
+                    // With this parser, a sign within a word is no operator.
+                    while self.parser == Parser::Pairs
+                        && letters.next_if(|mark| "+-~<>".contains(*mark)).is_some()
+                    {}
                     match self.parser {
                         Parser::Pairs if !is_prefix || word.chars().count() > 1 => {
                             Some(self.count_phrase(&word))

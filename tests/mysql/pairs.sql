@@ -1,0 +1,24 @@
+CREATE TABLE note (id INT PRIMARY KEY, words TEXT, FULLTEXT KEY pairs (words) WITH PARSER ngram);
+SHOW CREATE TABLE note;
+INSERT INTO note VALUES (0, 'black tea'), (1, 'blue sky'), (2, 'xy z'), (3, 'x'), (4, 'yz xy'), (5, 'xyz'),
+    (6, '数据库管理'), (7, 'co-op, sky'), (8, 'bl ck'), (9, 'BLUE'), (10, 'sky blue'), (11, 'xaz'), (12, 'blxxck');
+SELECT id FROM note WHERE MATCH (words) AGAINST ('blac*' IN BOOLEAN MODE) ORDER BY id;
+SELECT id FROM note WHERE MATCH (words) AGAINST ('lack' IN BOOLEAN MODE) ORDER BY id;
+SELECT id FROM note WHERE MATCH (words) AGAINST ('xyz' IN BOOLEAN MODE) ORDER BY id;
+SELECT id FROM note WHERE MATCH (words) AGAINST ('x' IN BOOLEAN MODE) ORDER BY id;
+SELECT id FROM note WHERE MATCH (words) AGAINST ('x*' IN BOOLEAN MODE) ORDER BY id;
+SELECT id FROM note WHERE MATCH (words) AGAINST ('z*' IN BOOLEAN MODE) ORDER BY id;
+SELECT id FROM note WHERE MATCH (words) AGAINST ('"xy z"' IN BOOLEAN MODE) ORDER BY id;
+SELECT id FROM note WHERE MATCH (words) AGAINST ('"x yz"' IN BOOLEAN MODE) ORDER BY id;
+SELECT id FROM note WHERE MATCH (words) AGAINST ('"blue sky"' IN BOOLEAN MODE) ORDER BY id;
+SELECT id FROM note WHERE MATCH (words) AGAINST ('+blue -sky' IN BOOLEAN MODE) ORDER BY id;
+SELECT id FROM note WHERE MATCH (words) AGAINST ('+blue +x' IN BOOLEAN MODE) ORDER BY id;
+SELECT id FROM note WHERE MATCH (words) AGAINST ('+blue +xaz' IN BOOLEAN MODE) ORDER BY id;
+SELECT id FROM note WHERE MATCH (words) AGAINST ('数据' IN BOOLEAN MODE) ORDER BY id;
+SELECT id FROM note WHERE MATCH (words) AGAINST ('co-op' IN BOOLEAN MODE) ORDER BY id;
+SELECT id FROM note WHERE MATCH (words) AGAINST ('coop' IN BOOLEAN MODE) ORDER BY id;
+SELECT id FROM note WHERE MATCH (words) AGAINST ('black') ORDER BY id;
+SELECT id FROM note WHERE MATCH (words) AGAINST ('xyz') ORDER BY id;
+SELECT id FROM note WHERE MATCH (words) AGAINST ('x') ORDER BY id;
+SELECT id FROM note WHERE MATCH (words) AGAINST ('"blue sky"') ORDER BY id;
+SELECT id FROM note WHERE MATCH (words) AGAINST ('据库') ORDER BY id;
