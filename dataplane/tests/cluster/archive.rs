@@ -46,7 +46,7 @@ impl Rows {
 
     async fn writer(&self, urls: &[String], writer: i64) {
         let client = at(&urls[writer as usize % urls.len()]);
-        for row in 0.. {
+        for row in 0..i64::MAX {
             self.tried.lock().insert(writer, row);
             let insert = format!("INSERT OR IGNORE INTO written VALUES ({writer}, {row}, randomblob(700))");
             // Whatever went wrong: the same row again, until it is there.

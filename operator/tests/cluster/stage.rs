@@ -237,6 +237,7 @@ impl Stage {
     }
 
     /// The group, if it is ready with so many voters, all of its last generation.
+    #[expect(clippy::result_large_err, reason = "a test prints the status")]
     pub async fn ready_group(&self, voters: usize) -> Result<ReplicationGroup, ReplicationGroupStatus> {
         let group = self.groups().get("main").await.expect("it is there");
         let status = group.status.clone().unwrap_or_default();

@@ -125,7 +125,7 @@ impl Table {
 
 /// Splits a row of [`Table::values_and_sizes`].
 pub(crate) fn with_sizes(row: &[Value]) -> impl Iterator<Item = (&Value, usize)> {
-    row.chunks_exact(2).map(|pair| match pair[1] {
+    row.as_chunks::<2>().0.iter().map(|pair| match pair[1] {
         Value::Integer(bytes) => (&pair[0], bytes as usize),
         _ => (&pair[0], 0),
     })

@@ -70,7 +70,7 @@ impl Done {
         let mut numbers = Vec::from_iter(write.rows.iter().filter_map(|row| integer(row)));
         let last = numbers.last().copied().or(write.last_insert_rowid);
         let generated = first.and_then(|first| match plan.counting {
-            _ if numbers.is_empty() => Some(last? + 1 - inserted as i64).filter(|_| inserted > 0),
+            _ if numbers.is_empty() => (inserted > 0).then_some(last? + 1 - inserted as i64),
             Counting::Rows | Counting::Replace => numbers.get(first).copied(),
             // Some rows were skipped or updated. The new ones have the highest numbers.
             _ => {

@@ -226,7 +226,7 @@ impl Prepared {
                 _ => {}
             }
         }
-        self.settle(Some(output).filter(|_| reply == Reply::DescribedRows))
+        self.settle((reply == Reply::DescribedRows).then_some(output))
     }
 
     async fn description(&self, executor: &mut Executor) -> Result<&Description, Error> {

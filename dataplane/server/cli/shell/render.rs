@@ -147,7 +147,7 @@ pub(in crate::cli) fn write_part(
         }
         Mode::Csv => {
             let head = Vec::from_iter(names.iter().map(|name| Value::Text((*name).to_owned())));
-            let head = Some(&head).filter(|_| style.header != Header::Off && part.is_first);
+            let head = (style.header != Header::Off && part.is_first).then_some(&head);
             head.into_iter().chain(&result.rows).try_for_each(|row| {
                 let cells = Vec::from_iter(row.iter().map(|value| style.csv(value)));
                 write!(out, "{}\r\n", cells.join(style.chosen_separator().unwrap_or(",")))

@@ -66,9 +66,11 @@ pub(crate) fn lift<'t>(
     (!literals.is_empty()).then(|| (lifted + &text[copied..], literals))
 }
 
-/// Returns a statement in PostgreSQL's dialect with a parameter for each plain literal, and the text of each with its
-/// type. A string has none.
-pub fn lifted(text: &str) -> Option<(String, Vec<(String, Option<Type>)>)> {
+/// The text of a literal, and its type. A string has none.
+pub type Literal = (String, Option<Type>);
+
+/// Returns a statement in PostgreSQL's dialect with a parameter for each plain literal, and those literals.
+pub fn lifted(text: &str) -> Option<(String, Vec<Literal>)> {
     let lexemes = orion_lexer::postgres::tokens(text)
         .filter(|(_, is_blank)| !is_blank)
         .map(|(at, _)| at);

@@ -253,7 +253,7 @@ impl Type {
             .or(lower.strip_suffix(" array"));
         if let Some(element) = element.or(lower.strip_prefix('_')) {
             let is_nested = element.ends_with(']') || element.ends_with(" array") || element.starts_with('_');
-            return Type::parse(Some(element).filter(|_| !is_nested)?)?.array();
+            return Type::parse((!is_nested).then_some(element)?)?.array();
         }
         if let Some((name @ ("geometry" | "geography"), arguments)) =
             lower.split_once('(').map(|(name, rest)| (name.trim_end(), rest))
@@ -317,7 +317,9 @@ impl Type {
     /// Whether definitions before format level 7 could not have it.
     pub fn is_recent(self) -> bool {
         self.base == Base::Citext
-            || self.traits.takes_zero || self.fixed().is_some() || self.traits.name == Some(crate::mysql::Name::Set)
+            || self.traits.takes_zero
+            || self.fixed().is_some()
+            || self.traits.name == Some(crate::mysql::Name::Set)
             || (Base::Inet..=Base::Enum).contains(&self.base)
     }
 

@@ -125,7 +125,7 @@ impl Move {
         use {Request::*, Stage::*};
         let mut all = Vec::new();
         let mut offer = |condition: bool, request| all.extend(condition.then_some(request));
-        let source = Some(state.source).filter(|_| !state.is_source_lost);
+        let source = (!state.is_source_lost).then_some(state.source);
         let (owns, owner) = (state.source_owns(), state.owner);
         offer(
             owns && state.source != Fenced && state.version < COMMITS,

@@ -127,7 +127,7 @@ impl Link {
     /// if they were too many.
     pub fn track_reads(&self, is_on: bool) -> Option<Vec<u32>> {
         let is_complete = self.is_tracking.swap(is_on, Ordering::Relaxed);
-        Some(std::mem::take(&mut *self.tracked.lock())).filter(|_| is_complete)
+        is_complete.then_some(std::mem::take(&mut *self.tracked.lock()))
     }
 
     pub(super) fn note_read(&self, page: u32) {

@@ -307,7 +307,7 @@ mod tests {
             let watched = Watched(Blocks::new(&keys, DatabaseId::random()), Arc::clone(&progress));
             let merges = async {
                 let mut timeouts = tokio::time::interval(options.compaction_timeout);
-                for passed in 0.. {
+                for passed in 0..1000 {
                     timeouts.tick().await;
                     *progress.waits.lock() = HashMap::from([(u128::from(passed >= lasts), 0)]);
                     if passed < moves {

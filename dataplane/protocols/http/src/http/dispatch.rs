@@ -125,6 +125,10 @@ impl<D: Databases> Dispatcher<D> {
 
     /// Handles a plain pipeline without the router, and forwards it if necessary. Any other request is handed
     /// back as `Err`.
+    #[expect(
+        clippy::result_large_err,
+        reason = "a box would cost every other request an allocation"
+    )]
     async fn pipeline(&self, request: Request<Body>) -> Result<Response, Request<Body>> {
         if request.headers().contains_key(header::ORIGIN) {
             return Err(request);

@@ -198,8 +198,7 @@ impl<'a> Rows<'a> {
                 end => {
                     let written = &start[..start.len() - rest.len() - usize::from(end.is_some())];
                     row.push(
-                        Some(std::mem::take(&mut value).into())
-                            .filter(|_| written != self.copy.null.as_bytes()),
+                        (written != self.copy.null.as_bytes()).then_some(std::mem::take(&mut value).into()),
                     );
                     start = rest;
                     if end.is_none() || row.len() > self.columns.len() {
@@ -241,7 +240,7 @@ impl<'a> Rows<'a> {
                         !is_in(&self.copy.force_not_null)
                     };
                     let is_null = may_be_null && value == self.copy.null.as_bytes();
-                    row.push(Some(std::mem::take(&mut value).into()).filter(|_| !is_null));
+                    row.push((!is_null).then_some(std::mem::take(&mut value).into()));
                     was_quoted = false;
                     if end.is_none() || row.len() > self.columns.len() {
                         return row;

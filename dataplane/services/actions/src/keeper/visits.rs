@@ -130,7 +130,7 @@ impl Keeper {
             };
             let wanted = Alarm {
                 // The next leader must look at a database with troubles, to report them too.
-                version: Some(version).filter(|_| self.troubles.is_empty()),
+                version: self.troubles.is_empty().then_some(version),
                 due_ms: due_ms.map(i64::cast_unsigned),
                 ..alarm
             };

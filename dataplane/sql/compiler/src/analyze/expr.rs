@@ -225,11 +225,23 @@ impl Analyzer<'_> {
                 Ok(not(self.in_rows(left, rows)?, *negated))
             }
             // The parser reads ALL as the name of a function.
-            Expr::Like { negated, expr: value, pattern, escape_char: None, .. } | Expr::ILike { negated, expr: value, pattern, escape_char: None, .. }
-                if let Expr::Function(call) = &**pattern
-                    && call.name.to_string().eq_ignore_ascii_case("all")
-                    && let ast::FunctionArguments::List(list) = &call.args
-                    && let [patterns] = crate::postgres::call::plain_arguments(&list.args)?[..] =>
+            Expr::Like {
+                negated,
+                expr: value,
+                pattern,
+                escape_char: None,
+                ..
+            }
+            | Expr::ILike {
+                negated,
+                expr: value,
+                pattern,
+                escape_char: None,
+                ..
+            } if let Expr::Function(call) = &**pattern
+                && call.name.to_string().eq_ignore_ascii_case("all")
+                && let ast::FunctionArguments::List(list) = &call.args
+                && let [patterns] = crate::postgres::call::plain_arguments(&list.args)?[..] =>
             {
                 self.quantified(value, &like_operator(expr, *negated), patterns, true)
             }
@@ -246,9 +258,7 @@ impl Analyzer<'_> {
                 expr: value,
                 pattern,
                 escape_char: None,
-            } => {
-                self.quantified(value, &like_operator(expr, *negated), pattern, false)
-            }
+            } => self.quantified(value, &like_operator(expr, *negated), pattern, false),
             Expr::Like {
                 negated,
                 any: false,
@@ -692,7 +702,11 @@ impl Analyzer<'_> {
 }
 
 fn like_operator(expr: &Expr, is_negated: bool) -> String {
-    let star = if matches!(expr, Expr::ILike { .. }) { "*" } else { "" };
+    let star = if matches!(expr, Expr::ILike { .. }) {
+        "*"
+    } else {
+        ""
+    };
     format!("{}~~{star}", if is_negated { "!" } else { "" })
 }
 

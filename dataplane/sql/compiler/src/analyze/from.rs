@@ -312,7 +312,7 @@ impl Analyzer<'_> {
             let (choice, mut arguments) = self.resolve(name, arguments)?;
             if let Some(Typed { sql, .. }) = arguments.get_mut(2) {
                 *sql = unless(
-                    &sql!("{} = 0", *sql),
+                    sql!("{} = 0", *sql),
                     state::INVALID_PARAMETER_VALUE,
                     "step size cannot equal zero",
                     &*sql,

@@ -95,7 +95,9 @@ pub(crate) fn columns_of(fields: &[Field], alias: &str, depth: usize) -> Vec<Fie
 /// Applies the names in `alias (a, b)`.
 pub(crate) fn rename(columns: &mut [Field], alias: &TableAlias, dialect: Dialect) -> Result<()> {
     // Only a function that returns records has made its columns from such a list.
-    let is_retyped = |(given, column): (&sqlparser::ast::TableAliasColumnDef, &Field)| given.data_type.is_some() && column.name != name_of(&given.name);
+    let is_retyped = |(given, column): (&sqlparser::ast::TableAliasColumnDef, &Field)| {
+        given.data_type.is_some() && column.name != name_of(&given.name)
+    };
     if alias.columns.len() > columns.len() || alias.columns.iter().zip(&*columns).any(is_retyped) {
         let message = format_args!(
             "\"{}\" has {} columns, which its list of names does not fit",
@@ -451,7 +453,7 @@ impl Analyzer<'_> {
             Some(Value::Integer(0..)) => count.sql,
             _ => sql!(
                 "coalesce({}, {})",
-                unless(&sql!("{} < 0", sql), state::INVALID_ROW_COUNT, &message, sql),
+                unless(sql!("{} < 0", sql), state::INVALID_ROW_COUNT, &message, sql),
                 for_null
             ),
         })

@@ -2,7 +2,6 @@
 //!
 //! The table has no alias in SQL, because SQLite's RETURNING knows it only by its name.
 
-use std::borrow::Cow;
 use super::query::with_clause;
 use super::scope::Relation;
 use super::{Analyzer, Field, Rows, Typed};
@@ -20,6 +19,7 @@ use sqlparser::ast::{
     ObjectName, OnConflictAction, OnInsert, SelectItem, SetExpr, Statement, TableFactor, TableObject,
     TableWithJoins, Update, UpdateTableFromKind, With,
 };
+use std::borrow::Cow;
 
 pub(crate) fn is_default(expr: &Expr) -> bool {
     matches!(expr, Expr::Identifier(name) if name.quote_style.is_none() && name.value.eq_ignore_ascii_case("default"))
@@ -432,7 +432,10 @@ impl<'a> Analyzer<'a> {
         let value = self.expr(expr)?;
         let value = self.settled(value)?;
         if value.sql.facts().volatility > Volatility::Immutable {
-            return Err(Error::new(state::INVALID_OBJECT_DEFINITION, "functions in index expression must be marked IMMUTABLE"));
+            return Err(Error::new(
+                state::INVALID_OBJECT_DEFINITION,
+                "functions in index expression must be marked IMMUTABLE",
+            ));
         }
         match value.ty.base {
             Base::Json | Base::Jsonb | Base::Enum => Ok(value.sql),
@@ -551,7 +554,9 @@ impl<'a> Analyzer<'a> {
                     pairs.extend(names.iter().zip(exprs.iter().map(Cow::Borrowed)))
                 }
                 // Each column gets a subquery of its own, so they must all find the same row.
-                (AssignmentTarget::Tuple(names), Expr::Subquery(query)) if self.is_repeatable(query, names.len())? => {
+                (AssignmentTarget::Tuple(names), Expr::Subquery(query))
+                    if self.is_repeatable(query, names.len())? =>
+                {
                     let columns = crate::sql::list((0..names.len()).map(|index| format!("_{index}")));
                     for (index, name) in names.iter().enumerate() {
                         let text = format!("(SELECT _{index} FROM ({query}) AS _row ({columns}))");

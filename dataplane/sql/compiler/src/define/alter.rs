@@ -322,7 +322,7 @@ impl Change<'_> {
                 && domain.is_none()
                 && old.ty.collation() == ty.collation()
                 && cast::keeps_form(old.ty, column.ty, self.zone);
-            Some(analyzer.assign(value, &column)?).filter(|_| !keeps_form)
+            (!keeps_form).then_some(analyzer.assign(value, &column)?)
         };
         let is_kept =
             |clause: &&Clause| !clause.is_private() && !matches!(clause.rule, Rule::Other | Rule::Default);

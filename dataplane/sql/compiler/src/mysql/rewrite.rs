@@ -29,8 +29,11 @@ const LACKING: [(&str, &str); 14] = [
 
 /// Says what a statement needs, if that explains its syntax error.
 pub(crate) fn explained(error: Error, text: &str) -> Error {
+    if error.state != state::SYNTAX_ERROR {
+        return error;
+    }
     let mut rest = Lexer::new(text.as_bytes()).map(|(_, at)| &text[at]);
-    while error.state == state::SYNTAX_ERROR {
+    loop {
         let is_next = |words: &str| {
             let mut ahead = rest.clone();
             words
@@ -42,10 +45,9 @@ pub(crate) fn explained(error: Error, text: &str) -> Error {
             return Error::unsupported(name);
         }
         if rest.next().is_none() {
-            break;
+            return error;
         }
     }
-    error
 }
 
 /// What the tokens at one depth of parentheses are.

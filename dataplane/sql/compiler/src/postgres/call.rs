@@ -73,12 +73,18 @@ impl Analyzer<'_> {
         if let Some(extension) = extensions::of_function(&name) {
             self.note_extension(&function.name, extension);
         }
-        if let ("percentile_cont", [order], FunctionArguments::List(list)) = (&*name, &function.within_group[..], &function.args)
+        if let ("percentile_cont", [order], FunctionArguments::List(list)) =
+            (&*name, &function.within_group[..], &function.args)
             && order.to_string() == order.expr.to_string()
         {
             let mut list = list.clone();
-            list.args.insert(0, FunctionArg::Unnamed(FunctionArgExpr::Expr(order.expr.clone())));
-            return self.function(&Function { args: FunctionArguments::List(list), within_group: Vec::new(), ..function.clone() });
+            list.args
+                .insert(0, FunctionArg::Unnamed(FunctionArgExpr::Expr(order.expr.clone())));
+            return self.function(&Function {
+                args: FunctionArguments::List(list),
+                within_group: Vec::new(),
+                ..function.clone()
+            });
         }
         let is_private = name.starts_with('_') && !name.starts_with("_pg_") && self.expansion.is_none();
         if is_private
@@ -216,15 +222,14 @@ impl Analyzer<'_> {
             match value.ty.is(Base::Record) {
                 true if name == "json_agg" => Ok(value),
                 true if JSON_FUNCTIONS.contains(&name) => self.record_to_json(value),
-                true if TEXT_FUNCTIONS.contains(&name) =>
-                {
-                    self.record_to_text(value)
-                }
+                true if TEXT_FUNCTIONS.contains(&name) => self.record_to_text(value),
                 true if name == "count" => of_record(Typed::integer(1), &value),
                 true => Err(Error::unsupported(format_args!(
                     "a record as an argument of {name}()"
                 ))),
-                false if JSON_FUNCTIONS.contains(&name) || TEXT_FUNCTIONS.contains(&name) => self.name_of_oid(value),
+                false if JSON_FUNCTIONS.contains(&name) || TEXT_FUNCTIONS.contains(&name) => {
+                    self.name_of_oid(value)
+                }
                 false => Ok(value),
             }
         };
@@ -269,15 +274,25 @@ impl Analyzer<'_> {
         for (index, argument) in arguments.iter().enumerate() {
             let (unit, expr) = match argument {
                 FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => (UNITS.get(index), expr),
-                FunctionArg::Named { name, arg: FunctionArgExpr::Expr(expr), .. }
-                | FunctionArg::ExprNamed { name: Expr::Identifier(name), arg: FunctionArgExpr::Expr(expr), .. } => {
-                    (UNITS.iter().find(|unit| **unit == reader::name_of(name)), expr)
+                FunctionArg::Named {
+                    name,
+                    arg: FunctionArgExpr::Expr(expr),
+                    ..
                 }
+                | FunctionArg::ExprNamed {
+                    name: Expr::Identifier(name),
+                    arg: FunctionArgExpr::Expr(expr),
+                    ..
+                } => (UNITS.iter().find(|unit| **unit == reader::name_of(name)), expr),
                 _ => return Err(unsupported("the argument", argument)),
             };
             let unit = *unit.ok_or_else(|| unsupported("the argument", argument))?;
             let amount = self.expr(expr)?;
-            let amount = self.coerce(amount, if unit == "secs" { Base::Float8 } else { Base::Int4 }.ty(), Context::Implicit)?;
+            let amount = self.coerce(
+                amount,
+                if unit == "secs" { Base::Float8 } else { Base::Int4 }.ty(),
+                Context::Implicit,
+            )?;
             sum = self.expanded(&format!("$1 + $2 * interval '1 {unit}'"), vec![sum, amount])?;
         }
         Ok(sum)

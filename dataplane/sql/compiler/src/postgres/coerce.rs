@@ -247,8 +247,7 @@ impl Analyzer<'_> {
             "yesterday" => "(current_date - 1)::timestamp",
             _ => return Ok(None),
         };
-        self.expanded(body, Vec::new())
-        .map(Some)
+        self.expanded(body, Vec::new()).map(Some)
     }
 
     /// Checks that a text, or each of an array, is a label of an `enum`.
@@ -347,7 +346,7 @@ impl Analyzer<'_> {
         let oid = sql!("coalesce({}, {})", number, oid);
         Ok(Typed::new(
             unless(
-                &sql!("{} IS NULL AND {} NOT NULL", oid, text),
+                sql!("{} IS NULL AND {} NOT NULL", oid, text),
                 state,
                 &message,
                 &oid,

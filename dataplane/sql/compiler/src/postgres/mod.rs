@@ -159,7 +159,7 @@ impl Dialect for Postgres {
                     [string(&analyzer.schema.full_path(&sequence))],
                 ));
             }
-            analyzer.plan.numbered = Some(sequence).filter(|_| table.has_sequence());
+            analyzer.plan.numbered = table.has_sequence().then_some(sequence);
             return Ok(sql!("NULL"));
         };
         let is_never_null = value.is_never_null;

@@ -11,7 +11,13 @@ use sqlparser::ast::{DataType, Expr, TableAlias, Value};
 
 impl Analyzer<'_> {
     /// The SQL and the columns of such a call in FROM, if `name` is one of these functions.
-    pub(crate) fn record_rows(&mut self, name: &str, arguments: &[&Expr], given: Option<&TableAlias>, alias: &str) -> Result<Option<(Sql, Vec<Field>)>> {
+    pub(crate) fn record_rows(
+        &mut self,
+        name: &str,
+        arguments: &[&Expr],
+        given: Option<&TableAlias>,
+        alias: &str,
+    ) -> Result<Option<(Sql, Vec<Field>)>> {
         let (base, rest) = match name.split_once('_') {
             Some(("json", rest)) => (Base::Json, rest),
             Some(("jsonb", rest)) => (Base::Jsonb, rest),
@@ -24,7 +30,14 @@ impl Analyzer<'_> {
         };
         let json = self.expr(json)?;
         let json = self.coerce(json, base.ty(), Context::Implicit)?;
-        let objects = self.expanded(if rest.ends_with("set") { "_items($1)" } else { "ARRAY[$1]" }, vec![json])?;
+        let objects = self.expanded(
+            if rest.ends_with("set") {
+                "_items($1)"
+            } else {
+                "ARRAY[$1]"
+            },
+            vec![json],
+        )?;
         let object = self.of_element(sql!("({}.value ->> 0)", alias), base.ty());
         let mut columns = Vec::new();
         for (name, ty) in shape {
@@ -42,14 +55,26 @@ impl Analyzer<'_> {
 
     /// Analyzes an expression in which `$1` is the first of the arguments.
     pub(crate) fn expanded(&mut self, body: &str, arguments: Vec<Typed>) -> Result<Typed> {
-        self.expand(body, Expansion { arguments, decoration: None })
+        self.expand(
+            body,
+            Expansion {
+                arguments,
+                decoration: None,
+            },
+        )
     }
 
     fn listed_shape(&self, given: Option<&TableAlias>) -> Result<Shape> {
         let missing = || Error::unsupported("a record from JSON without a list of columns and types");
-        let columns = given.filter(|given| !given.columns.is_empty()).ok_or_else(missing)?.columns.iter();
+        let columns = given
+            .filter(|given| !given.columns.is_empty())
+            .ok_or_else(missing)?
+            .columns
+            .iter();
         let shape = columns.map(|column| {
-            let (ty, _) = self.schema.type_of(column.data_type.as_ref().ok_or_else(missing)?)?;
+            let (ty, _) = self
+                .schema
+                .type_of(column.data_type.as_ref().ok_or_else(missing)?)?;
             Ok((name_of(&column.name), ty))
         });
         shape.collect()
@@ -58,7 +83,11 @@ impl Analyzer<'_> {
     /// The columns of `NULL::table`.
     fn table_shape(&self, model: &Expr) -> Result<Shape> {
         match model {
-            Expr::Cast { expr, data_type: DataType::Custom(name, _), .. } if matches!(&**expr, Expr::Value(literal) if literal.value == Value::Null) => {
+            Expr::Cast {
+                expr,
+                data_type: DataType::Custom(name, _),
+                ..
+            } if matches!(&**expr, Expr::Value(literal) if literal.value == Value::Null) => {
                 self.schema.row_shape(&self.schema.table(&parts_of(name))?.name)
             }
             _ => Err(unsupported("the record", model)),

@@ -143,12 +143,19 @@ fn quote_conflict_targets(tokens: &mut [TokenWithSpan]) {
     let is = |token: &Token, keyword| matches!(token, Token::Word(word) if word.keyword == keyword);
     for conflict in 0..tokens.len() {
         let is_solid = |index: &usize| !matches!(tokens[*index].token, Token::Whitespace(_));
-        if !is(&tokens[conflict].token, Keyword::CONFLICT) || !(0..conflict).rfind(is_solid).is_some_and(|on| is(&tokens[on].token, Keyword::ON)) {
+        if !is(&tokens[conflict].token, Keyword::CONFLICT)
+            || !(0..conflict)
+                .rfind(is_solid)
+                .is_some_and(|on| is(&tokens[on].token, Keyword::ON))
+        {
             continue;
         }
-        let open = (conflict + 1..tokens.len()).find(is_solid).filter(|open| tokens[*open].token == Token::LParen);
+        let open = (conflict + 1..tokens.len())
+            .find(is_solid)
+            .filter(|open| tokens[*open].token == Token::LParen);
         let (mut start, mut depth) = (open.map_or(tokens.len(), |open| open + 1), 0);
-        for end in start..tokens.len() {
+        let rest = start..tokens.len();
+        for end in rest {
             orion_heap::checkpoint(4);
             match tokens[end].token {
                 Token::LParen => depth += 1,
@@ -156,9 +163,14 @@ fn quote_conflict_targets(tokens: &mut [TokenWithSpan]) {
                 Token::Comma | Token::RParen if depth == 0 => {
                     let item = &mut tokens[std::mem::replace(&mut start, end + 1)..end];
                     if item.iter().any(|token| token.token == Token::LParen) {
-                        let blank = |token: &mut TokenWithSpan| match std::mem::replace(&mut token.token, Token::Whitespace(Whitespace::Space)) {
+                        let blank = |token: &mut TokenWithSpan| match std::mem::replace(
+                            &mut token.token,
+                            Token::Whitespace(Whitespace::Space),
+                        ) {
                             Token::SingleQuotedString(text) => crate::sql::string(&text),
-                            Token::Word(word) if word.quote_style.is_some() => crate::sql::quoted(&word.value),
+                            Token::Word(word) if word.quote_style.is_some() => {
+                                crate::sql::quoted(&word.value)
+                            }
                             other => other.to_string(),
                         };
                         let text: String = item.iter_mut().map(blank).collect();

@@ -364,9 +364,14 @@ impl<'t> Parser<'t> {
         if self.take("[") {
             let index = self.until("]|:")?;
             if !self.take("]") || !self.take_assignment() {
-                return Err(Error::unsupported("an assignment to a slice or to a nested element"));
+                return Err(Error::unsupported(
+                    "an assignment to a slice or to a nested element",
+                ));
             }
-            let value = select(&format!("_pg_with_element({array}, {index}, {})", self.until(";")?));
+            let value = select(&format!(
+                "_pg_with_element({array}, {index}, {})",
+                self.until(";")?
+            ));
             return Ok(Statement::Assign { target, value });
         }
         self.take_assignment()

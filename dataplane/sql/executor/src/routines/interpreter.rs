@@ -690,7 +690,9 @@ impl Interpreter {
             .await?;
         match (&shape[..], &row[..]) {
             (_, [Value::Null]) => Ok("<NULL>".to_owned()),
-            ([(_, ty)], [_]) if ty.base.is_oid() => Box::pin(self.shown(&format!("({expression})::text"))).await,
+            ([(_, ty)], [_]) if ty.base.is_oid() => {
+                Box::pin(self.shown(&format!("({expression})::text"))).await
+            }
             ([(_, ty)], [value]) => Ok(text::output(raw(value), *ty, &self.zone)?.into_owned()),
             _ => Err(Error::unsupported("a record in RAISE")),
         }

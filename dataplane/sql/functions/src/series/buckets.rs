@@ -43,7 +43,7 @@ fn buckets(call: &Call<'_>) -> Result<Rows> {
     let is_text = matches!(call.raw(1), ValueRef::Text(_));
     let first = grid.floor(start).ok_or_else(out_of_range)?;
     grid.value(first, is_text)?;
-    let mut next = Some(first).filter(|_| start < end);
+    let mut next = (start < end).then_some(first);
     Ok(Box::new(std::iter::from_fn(move || {
         let bucket = next.filter(|bucket| *bucket < end)?;
         next = grid.after(bucket);

@@ -217,5 +217,5 @@ pub(super) fn increase(samples: &[Sample]) -> Option<f64> {
 /// The growth of a counter for each second.
 pub(super) fn rate(samples: &[Sample]) -> Option<f64> {
     let seconds = (samples.last()?.0 - samples.first()?.0) as f64 / SECOND as f64;
-    Some(increase(samples)? / seconds).filter(|_| seconds > 0.0)
+    (seconds > 0.0).then_some(increase(samples)? / seconds)
 }

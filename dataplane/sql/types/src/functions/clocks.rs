@@ -75,7 +75,7 @@ fn read(call: &Call<'_>) -> Result<Value> {
             let count = if is_delimited && count <= *width {
                 Some(count)
             } else {
-                Some(*width).filter(|_| !is_delimited && count >= *width)
+                (!is_delimited && count >= *width).then_some(*width)
             };
             let digits = text.split_at(count.ok_or_else(refused)?);
             let value: i64 = digits.0.parse().map_err(|_| refused())?;

@@ -128,7 +128,7 @@ impl Queue {
 
     /// Returns a guard for a client whose unit has just ended, and has committed something.
     pub(in crate::database) fn awaits_commit(&self) -> AwaitsCommit<'_> {
-        AwaitsCommit(Some(self).filter(|_| self.state.lock().head.has_large()))
+        AwaitsCommit(self.state.lock().head.has_large().then_some(self))
     }
 
     /// Records that the holder of the write lock starts a write on an SQL thread.

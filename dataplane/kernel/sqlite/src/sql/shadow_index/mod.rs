@@ -86,8 +86,8 @@ impl ShadowIndex {
         Ok(ShadowIndex {
             key: table.row_key()?,
             declared_type: column.declared_type.clone(),
-            position: Some(column.position)
-                .filter(|_| column.generated.is_none() && definition.condition.is_none()),
+            position: (column.generated.is_none() && definition.condition.is_none())
+                .then_some(column.position),
             definition,
             kind,
         })

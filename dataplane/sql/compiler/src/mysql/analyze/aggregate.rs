@@ -49,7 +49,7 @@ impl Analyzer<'_> {
         );
         match (name, &mut arguments[..]) {
             ("count", []) => of_class(decoration.call(name, "*"), Class::Integer),
-            ("count", [value]) => of_class(decoration.call(name, &value.collated()), Class::Integer),
+            ("count", [value]) => of_class(decoration.call(name, value.collated()), Class::Integer),
             ("count", values) if decoration.is_distinct => {
                 let mut texts = values
                     .iter()
@@ -111,7 +111,7 @@ impl Analyzer<'_> {
                 check_ordered(value.ty)?;
                 let mut ty = super::convert::as_integer(value.ty);
                 ty.traits.name.take_if(|name| name.has_members());
-                Ok(Typed::new(decoration.call(name, &value.collated()), ty))
+                Ok(Typed::new(decoration.call(name, value.collated()), ty))
             }
             ("sum", [value]) => self.sum(value.clone(), &decoration),
             ("avg", [value]) => {
@@ -136,7 +136,7 @@ impl Analyzer<'_> {
                 let value = self.as_class(value, Class::Text)?;
                 // SQLite's DISTINCT needs an aggregate of one argument.
                 let texts = Typed::new(
-                    decoration.call("json_group_array", &value.collated()),
+                    decoration.call("json_group_array", value.collated()),
                     Class::Text.ty(),
                 );
                 let separator = self.as_class(decoration.separator.unwrap_or(text_of(",")), Class::Text)?;
@@ -150,7 +150,7 @@ impl Analyzer<'_> {
                 let json = self
                     .helper("_my__to_json", std::slice::from_ref(value), Class::Json.ty())
                     .sql;
-                let items = decoration.call("group_concat", &sql!("coalesce({}, 'null'), ', '", json));
+                let items = decoration.call("group_concat", sql!("coalesce({}, 'null'), ', '", json));
                 of_class(sql!("('[' || {} || ']')", items), Class::Json)
             }
             ("row_number" | "rank" | "dense_rank", []) => {
@@ -177,7 +177,7 @@ impl Analyzer<'_> {
                     }),
                 );
                 Ok(Typed::new(
-                    decoration.call(name, &list(values.iter().map(|it| &it.sql))),
+                    decoration.call(name, list(values.iter().map(|it| &it.sql))),
                     values[0].ty,
                 ))
             }

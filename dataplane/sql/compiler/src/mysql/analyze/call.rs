@@ -130,7 +130,7 @@ impl Analyzer<'_> {
             }
             ("greatest" | "least", 2..=100) => {
                 let kind = |it: &orion_sql_types::Type| {
-                    Some(it.class().max(Class::Double)).filter(|_| it.class() != Class::Null)
+                    (it.class() != Class::Null).then_some(it.class().max(Class::Double))
                 };
                 let kinds = Vec::from_iter(types.iter().filter_map(kind));
                 if kinds.windows(2).any(|pair| pair[0] != pair[1]) || has(Class::Json) {

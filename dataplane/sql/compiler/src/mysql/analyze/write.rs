@@ -582,10 +582,7 @@ impl<'a> Analyzer<'a> {
     fn mysql_delete_several(&mut self, delete: &Delete, with: &[Sql]) -> Result<Option<Vec<String>>> {
         let (FromTable::WithFromKeyword(from) | FromTable::WithoutKeyword(from)) = &delete.from;
         let (names, from) = match &delete.using {
-            Some(using) => (
-                Vec::from_iter(from.iter().map(|target| target_name(target))),
-                using,
-            ),
+            Some(using) => (Vec::from_iter(from.iter().map(target_name)), using),
             None => (
                 delete
                     .tables

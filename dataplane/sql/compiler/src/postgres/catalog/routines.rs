@@ -188,7 +188,7 @@ impl Rows<'_> {
             defaults.push(default);
         }
         let (result, returns) = self.result(routine);
-        let returns = Some(returns).filter(|_| !routine.is_procedure);
+        let returns = (!routine.is_procedure).then_some(returns);
         let arguments = list(declared);
         let has_outputs = routine.outputs().next().is_some();
         let has_names = parameters.iter().any(|parameter| !parameter.name.is_empty());
