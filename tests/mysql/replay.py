@@ -20,7 +20,7 @@ from compare import Answer, Server, difference
 PIECE = re.compile(r"""'(?:\\.|[^'\\])*'|"(?:\\.|[^"\\])*"|`[^`]*`|\#[^\n]*|.""", re.S)
 REPLAYED = re.compile(r"(?i)\(*\s*(select|with|insert|replace|update|delete|truncate|alter|create|drop|rename)\b")
 # These depend on the server or on the moment, or reach beyond the database.
-SKIPPED = re.compile(r"(?i)@@|\$|\b(rand|uuid\w*|now|sysdate|cur(date|time)|current_\w+|(local|utc_)time\w*|utc_date|"
+SKIPPED = re.compile(r"(?i)@|\$|\b(row_count|\w+_lock|rand|uuid\w*|now|sysdate|cur(date|time)|current_\w+|(local|utc_)time\w*|utc_date|"
                      r"sleep|benchmark|version|user|database|schema|connection_id|information_schema|mysql|outfile|"
                      r"dumpfile|load_file|procedure|function|event)\b")
 QUERY = re.compile(r"(?i)\(*\s*(select|with)\b")
@@ -43,7 +43,7 @@ def statements(text: str) -> Iterator[str]:
 def comparable(answer: Answer) -> Answer:
     def value(given: object) -> object:
         text = given.decode(errors="replace") if isinstance(given, bytes) else given
-        is_number = isinstance(text, decimal.Decimal) or re.fullmatch(r"-?\d+(\.\d+)?", str(text))
+        is_number = re.fullmatch(r"-?\d+(\.\d+)?", str(text))
         return f"{decimal.Decimal(str(text)).normalize(decimal.Context(100)) + 0:f}" if is_number else text
 
     if answer.columns is None:
@@ -65,14 +65,16 @@ def replay(servers: list[Server], file: pathlib.Path) -> collections.Counter[str
     diverged: set[str] = set()
     for sql in statements(file.read_text(errors="replace")):
         tables = set(TABLE.findall(sql.lower()))
-        if re.match(r"(?i)drop\s+(table|view)", sql):
-            for name in tables:
+        if dropped := re.fullmatch(r"(?is)drop\s+(?:tables?|view)\s+(?:if exists\s+)?([\w\s,]+)", sql):
+            for name in re.findall(r"\w+", dropped[1]):
                 for server in servers:
                     server.ask(f"DROP VIEW IF EXISTS {name}")
                     server.ask(f"DROP TABLE IF EXISTS {name}")
             diverged -= tables
+            continue
         if not REPLAYED.match(sql) or SKIPPED.search(sql) or tables & diverged:
             continue
+        sql = re.sub(r"(?i)^alter", "ALTER", sql)
         ours = servers[0].ask(sql)
         theirs = without_change(servers[1], sql) if ours.error else servers[1].ask(sql)
         if theirs.error:
@@ -99,7 +101,7 @@ def main(url: str, orion: str, mysql: str, *files: str) -> None:
         Server(int(mysql), "").ask(f"CREATE DATABASE `{name}` COLLATE utf8mb4_0900_ai_ci")
         servers = [Server(int(port), name) for port in (orion, mysql)]
         for server in servers:
-            server.text.use_unicode = False
+            server.text.use_unicode, server.text.decoders = False, {}
             server.ask("SET max_execution_time = 10000")
         total += replay(servers, file)
     print(dict(total))

@@ -62,7 +62,7 @@ def replay(servers: list[pq.PGconn], file: pathlib.Path) -> collections.Counter[
         if SKIPPED.search(sql):
             continue
         # What never ends would close the connection, because that has temporary tables.
-        theirs = attempt(servers[1], sql, False) if re.match(r"(?i)with recursive", sql) else None
+        theirs = attempt(servers[1], sql, False) if re.search(r"(?i)^with recursive|^select.*\blateral\b", sql) else None
         if theirs and theirs.state:
             continue
         ours = attempt(servers[0], sql, True)

@@ -34,6 +34,7 @@ const LACKING: &[(&str, &str)] = &[
     (" VARIADIC ", "VARIADIC"),
     (" INTERVAL ( 0 ) ' ", "an interval with a precision"),
     (" AT LOCAL ", "AT LOCAL"),
+    (" ' ' ", "a string that goes on in another literal"),
     (" UESCAPE ", "UESCAPE"),
     (" SUBSTRING (… SIMILAR ", "SUBSTRING with SIMILAR"),
     (" ON CONFLICT (… COLLATE ", "ON CONFLICT with a collation"),

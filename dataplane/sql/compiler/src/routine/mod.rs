@@ -151,6 +151,8 @@ pub struct Declaration {
     pub name: String,
     /// Its type, for [`Schema::declared`].
     pub ty: String,
+    /// Whether it only names a parameter, which `ty` then has as `$1`.
+    pub is_alias: bool,
     /// Its first value.
     pub value: Option<String>,
     /// Whether it is NOT NULL.

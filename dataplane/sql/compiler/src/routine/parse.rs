@@ -443,14 +443,10 @@ impl<'t> Parser<'t> {
                 .then(|| self.until(";"))
                 .transpose()?;
             self.expect(";")?;
-            let (ty, value) = if is_alias {
-                (format!("{ty}%type"), Some(ty))
-            } else {
-                (ty.to_owned(), value)
-            };
             variables.extend(names.into_iter().map(|name| Declaration {
                 name,
-                ty: ty.clone(),
+                ty: ty.to_owned(),
+                is_alias,
                 value: value.map(select),
                 is_required,
             }));

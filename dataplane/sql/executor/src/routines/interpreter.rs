@@ -483,6 +483,9 @@ impl Interpreter {
     }
 
     async fn declare(&mut self, schema: &Schema, label: &str, variable: &Declaration) -> Result<()> {
+        if variable.is_alias {
+            return self.variables.name_parameter(&variable.ty, &variable.name);
+        }
         let model = variable.ty.to_ascii_lowercase();
         let shape = match model
             .strip_suffix("%type")

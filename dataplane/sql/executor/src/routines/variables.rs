@@ -55,6 +55,11 @@ pub(super) struct Variables {
 /// A slot, and one of its values unless it is a whole record.
 type Place = (usize, Option<usize>);
 
+/// The slot of a parameter such as `$1`.
+fn index_of(parameter: &str) -> Option<usize> {
+    parameter.strip_prefix('$')?.parse::<usize>().ok()?.checked_sub(1)
+}
+
 impl Variables {
     pub fn new(environment: Environment) -> Variables {
         Variables {
@@ -84,6 +89,17 @@ impl Variables {
 
     pub fn named(&self, name: &str) -> Option<&Slot> {
         self.slots.iter().rfind(|slot| slot.name == name)
+    }
+
+    /// Gives a name to a parameter such as `$1`, which must have none.
+    pub fn name_parameter(&mut self, parameter: &str, name: &str) -> Result<()> {
+        let slot = index_of(parameter).and_then(|index| self.slots.get_mut(index));
+        let slot = slot.filter(|slot| slot.name.is_empty() || slot.name == name);
+        let slot =
+            slot.ok_or_else(|| Error::unsupported("an alias for anything but a nameless parameter"))?;
+        name.clone_into(&mut slot.name);
+        self.is_stale = true;
+        Ok(())
     }
 
     pub fn value(&self, index: usize) -> Value {
@@ -132,9 +148,7 @@ impl Variables {
     }
 
     fn place(&self, (name, field): &Target) -> Result<Place> {
-        let number = name
-            .strip_prefix('$')
-            .and_then(|digits| digits.parse::<usize>().ok()?.checked_sub(1));
+        let number = index_of(name);
         let is_meant = |slot: &Slot| match field {
             Some(field) if !slot.is_record() => slot.label == *name && slot.name == *field,
             _ => slot.name == *name,

@@ -401,6 +401,9 @@ impl Analyzer<'_> {
                     ty,
                 ))
             }
+            ast::Value::SingleQuotedByteStringLiteral(digits) if digits.is_empty() => {
+                Err(unsupported("the literal", value))
+            }
             ast::Value::SingleQuotedByteStringLiteral(digits) => {
                 let bits = i64::from_str_radix(&format!("0{digits}"), 2)
                     .map_err(|_| unsupported("the literal", value))?;
