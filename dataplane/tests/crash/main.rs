@@ -156,8 +156,9 @@ async fn dies_at(point: &str, n: u64) {
 /// The same, under transactions as `oracle` makes them, by so many writers.
 async fn dies_at_under(point: &str, n: u64, mut oracle: Oracle, writers: usize) {
     let dir = tempfile::tempdir().expect("a folder");
-    // Create the tables first, in a run without failpoints.
-    let mut first = Server::start(dir.path(), None).await;
+    // Create the tables first, in a run that never gets to die. It needs the point's configuration, or a slow
+    // machine would give the database a base of its own, which is never packed.
+    let mut first = Server::start(dir.path(), Some(&format!("{point}:1000000"))).await;
     oracle.check(&first).await;
     first.kill();
     let order = format!("{point}:{n}");

@@ -79,10 +79,9 @@ impl Round {
         let schedule = std::env::var("ORION_SCHEDULE").map_or(0, |number| number.parse().expect("a number"));
         let run = Run {
             seed: seed.wrapping_add(u64::rotate_left(schedule, 40)),
-            library: &binary.with_file_name("liborion_preload.so"),
+            library: &preload_library(&binary),
             core,
         };
-        assert!(run.library.exists(), "{} is missing", run.library.display());
         let outcome = run.execute(&command).expect("the simulation starts");
         assert!(outcome.trace.contains("running 1 test"), "{}", outcome.trace);
         outcome
@@ -215,4 +214,19 @@ pub fn assert_found(hunts: &[Hunt], seeds: Range<u64>) {
         }
     });
     assert_eq!(missed.into_inner(), [], "no seed finds these bugs");
+}
+
+/// Cargo builds each unit in `build/<package>/<hash>/out`, and keeps the folders of earlier builds.
+fn preload_library(test: &std::path::Path) -> std::path::PathBuf {
+    let builds = test
+        .ancestors()
+        .nth(4)
+        .expect("cargo's folder")
+        .join("orion-preload");
+    let units = std::fs::read_dir(builds)
+        .expect("cargo has built the library")
+        .flatten();
+    let libraries = units.map(|unit| unit.path().join("out/liborion_preload.so"));
+    let dated = libraries.filter_map(|path| Some((path.metadata().ok()?.modified().ok()?, path)));
+    dated.max().expect("cargo has built the library").1
 }

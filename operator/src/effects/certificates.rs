@@ -50,11 +50,16 @@ fn live(params: &mut CertificateParams, lifetimes: &Lifetimes, now: i64, seconds
     params.not_after = second(now + seconds);
 }
 
+/// [`Authority::signed`] checks only this kind of signature.
+fn new_key() -> Result<KeyPair, Error> {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(failed)
+}
+
 /// A new authority: `ca.crt` and `ca.key`.
 pub(crate) fn authority(group: &str, lifetimes: &Lifetimes, now: i64) -> Result<Files, Error> {
     let mut params = of_authority(group);
     live(&mut params, lifetimes, now, lifetimes.authority);
-    let key = KeyPair::generate().map_err(failed)?;
+    let key = new_key()?;
     let certificate = params.self_signed(&key).map_err(failed)?;
     Ok(vec![
         ("ca.crt", certificate.pem()),
@@ -140,7 +145,7 @@ impl Authority {
             ExtendedKeyUsagePurpose::ClientAuth,
         ];
         leaf.use_authority_key_identifier_extension = true;
-        let key = KeyPair::generate().map_err(failed)?;
+        let key = new_key()?;
         let issuer = Issuer::new(of_authority(maker.group), self.key);
         let certificate = leaf.signed_by(&key, &issuer).map_err(failed)?;
         Ok([certificate.pem(), key.serialize_pem()])

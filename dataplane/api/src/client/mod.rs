@@ -110,7 +110,7 @@ impl Client {
         let authorization = match token {
             None => None,
             Some(token) => {
-                let mut value = HeaderValue::try_from(format!("Bearer {token}"))
+                let mut value = HeaderValue::from_bytes(format!("Bearer {token}").as_bytes())
                     .map_err(|_| invalid("the token contains invalid characters".into()))?;
                 value.set_sensitive(true);
                 Some(value)

@@ -83,7 +83,7 @@ impl SqlOptions {
         let mut headers = HeaderMap::new();
         for (name, value) in fields {
             if let Some(value) = value {
-                let value = HeaderValue::try_from(value)
+                let value = HeaderValue::from_bytes(value.as_bytes())
                     .map_err(|_| Error::Protocol(format!("invalid value {value:?} for header {name}")))?;
                 headers.insert(HeaderName::from_static(name), value);
             }

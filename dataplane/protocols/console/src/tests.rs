@@ -116,7 +116,7 @@ impl Browser {
         };
         let sealed = session.seal(&headers).unwrap();
         let cookies = format!("other=ü; {}", sealed.set_cookie.split(';').next().unwrap());
-        headers.insert("cookie", cookies.parse().unwrap());
+        headers.insert("cookie", cookies.into_bytes().try_into().unwrap());
         headers.insert(session::HEADER, sealed.header.parse().unwrap());
         let server = Arc::new(Mock::default());
         let routes = crate::router(Client::in_process(server.clone()), server.clone());

@@ -72,7 +72,7 @@ impl User {
 }
 
 pub(crate) fn bearer(token: &str) -> Result<HeaderValue, Error> {
-    HeaderValue::try_from(format!("Bearer {token}"))
+    HeaderValue::from_bytes(format!("Bearer {token}").as_bytes())
         .map_err(|_| Error::invalid("The token contains invalid characters."))
 }
 

@@ -3,7 +3,8 @@
 use crate::error::{Error, state};
 use crate::executor::{Executor, Work};
 
-use orion_actions::notifications::{self, Listener, Notification, cut};
+use orion_actions::notifications::{Listener, Notification};
+use orion_session::notifications::{self, cut};
 use pgwire::messages::response::NotificationResponse;
 use std::collections::{BTreeMap, HashSet};
 use tokio::sync::mpsc;

@@ -46,7 +46,7 @@ pub(crate) async fn serve(wire: &mut Wire, executor: Executor) -> Result<(), Err
         next_keep_alive: None,
     };
     let ended = connection.run().await;
-    connection.executor.stream.close().await;
+    Box::pin(connection.executor.close()).await;
     ended
 }
 

@@ -700,6 +700,15 @@ impl Executor {
         Ok(())
     }
 
+    /// Ends the stream. An open transaction does not return the numbers that it has drawn.
+    pub async fn close(&mut self) {
+        if !self.numbers.advances().is_empty() {
+            // Closing the stream rolls back too.
+            let _ = self.roll_back().await;
+        }
+        self.stream.close().await;
+    }
+
     /// Commits the implicit transaction, if there is one.
     pub async fn end_implicit(&mut self) -> Result<(), Error> {
         match self.status() {

@@ -28,6 +28,7 @@ pub mod hrana;
 mod job;
 mod members;
 mod names;
+pub mod notifications;
 pub mod observe;
 pub mod outbound;
 mod procedure;

@@ -86,7 +86,7 @@ fn describe(caller: &Caller, headers: &mut HeaderMap) {
         ),
     ];
     for (name, value) in all {
-        if let Some(Ok(value)) = value.map(HeaderValue::try_from) {
+        if let Some(Ok(value)) = value.map(|text| HeaderValue::from_bytes(text.as_bytes())) {
             headers.insert(name, value);
         }
     }

@@ -148,3 +148,55 @@ async fn loops_and_recursion_stop_at_the_limits() {
         client.check(sql, "57014; [I]").await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restored_table_keeps_its_numbers_and_needs_its_objects() {
+    let site = Site::start("").await;
+    let mut client = log_in(&site, None).await;
+    define(&mut client).await;
+    let insert = "INSERT INTO note (v) VALUES ('a') RETURNING id";
+    client.check(insert, "1; INSERT 0 1; [I]").await;
+    let name = "app".parse().expect("a name");
+    let version = site
+        .server
+        .client
+        .get_database(&name)
+        .await
+        .expect("it exists")
+        .version;
+    let restore = async |more: &[&str]| {
+        let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_orion"));
+        command.args([
+            "db",
+            "restore",
+            "app",
+            "--table",
+            "note",
+            "--url",
+            &site.server.url(),
+        ]);
+        command.args(["--at", &format!("v{version}")]).args(more);
+        String::from_utf8_lossy(&crate::running::output_of(command).await.stderr).into_owned()
+    };
+    client.check(insert, "2; INSERT 0 1; [I]").await;
+    let printed = restore(&[]).await + &restore(&["--as", "copy"]).await;
+    assert_eq!(
+        client.run("SELECT max(id) FROM note").await,
+        "1; SELECT 1; [I]",
+        "{printed}"
+    );
+    client.check(insert, "3; INSERT 0 1; [I]").await;
+    let keys = "SELECT conname FROM pg_constraint WHERE contype = 'p' ORDER BY 1";
+    client
+        .check(keys, "copy_note_pkey; note_pkey; SELECT 2; [I]")
+        .await;
+
+    client
+        .check(
+            "DROP TABLE note, copy; DROP FUNCTION log",
+            "DROP TABLE; DROP FUNCTION; [I]",
+        )
+        .await;
+    let printed = restore(&[]).await;
+    assert!(printed.contains(r#"needs "log""#), "{printed}");
+}

@@ -12,6 +12,10 @@ use rusqlite::{OpenFlags, OptionalExtension};
 const RELATED: &str = "SELECT name FROM main.sqlite_schema AS t WHERE type = 'table' AND (name = ?1 COLLATE NOCASE \
     OR EXISTS (SELECT 1 FROM pragma_foreign_key_list(t.name) WHERE \"table\" = ?1 COLLATE NOCASE))";
 
+/// The types, functions and sequences of PostgreSQL's dialect, apart from `?1`.
+const NEEDABLE: &str = "SELECT name, sql FROM sqlite_schema WHERE name <> ?1 AND (name GLOB '_orion_sql/type/*' \
+    OR name GLOB '_orion_sql/routine/*' OR sql GLOB 'CREATE TABLE * /[*]pg {\"sequence\":*')";
+
 /// A table in a file, and the statements that create it.
 pub struct SavedTable {
     file: rusqlite::Connection,
@@ -77,7 +81,7 @@ impl SavedTable {
             let (kind, name, sql) = object?;
             self.definitions.push(match kind.as_str() {
                 _ if self.replaces => sql,
-                "table" => without_foreign_keys(&sql),
+                "table" => with_prefixed_keys(without_foreign_keys(&sql), &self.name),
                 _ => renamed(sql, &kind, &format!("{}_{name}", self.name)),
             });
         }
@@ -93,11 +97,8 @@ impl SavedTable {
         let stored = columns.iter().filter(|(_, hidden)| *hidden == 0);
         self.columns.extend(stored.map(|(name, _)| quoted(name)));
         if self.file.table_exists(Some("main"), "sqlite_sequence")? {
-            let read = "SELECT seq FROM sqlite_sequence WHERE name = ?";
-            self.sequence = self
-                .file
-                .query_row(read, [&self.name], |row| row.get(0))
-                .optional()?;
+            let read = "SELECT max(seq) FROM sqlite_sequence WHERE name = ?";
+            self.sequence = self.file.query_row(read, [&self.name], |row| row.get(0))?;
         }
         Ok(())
     }
@@ -119,12 +120,13 @@ impl SavedTable {
     fn write(&self, target: &mut Target<'_>) -> Result<(), Error> {
         let (name, mut sequence) = (self.name.as_str(), self.sequence);
         target.run("BEGIN IMMEDIATE", Vec::new())?;
+        self.check_needs(target)?;
         let violations = self.replaces.then(|| target.violations(name)).transpose()?;
         if self.replaces {
             // An id that was given out since is not given out again.
             let has_sequences = "SELECT count(*) FROM main.sqlite_schema WHERE name = 'sqlite_sequence'";
             if sequence.is_some() && target.number(has_sequences, &[])? > 0 {
-                let present = "SELECT seq FROM main.sqlite_sequence WHERE name = ? COLLATE NOCASE";
+                let present = "SELECT max(seq) FROM main.sqlite_sequence WHERE name = ? COLLATE NOCASE";
                 sequence = sequence.max(Some(target.number(present, &[name])?));
             }
             target.run(&format!("DROP TABLE IF EXISTS main.{}", quoted(name)), Vec::new())?;
@@ -154,6 +156,41 @@ impl SavedTable {
             target.rebuild_text_indexes(name)?;
         }
         target.run("COMMIT", Vec::new()).map(drop)
+    }
+
+    /// Fails unless the target has the types, functions and sequences of PostgreSQL's dialect that the table
+    /// names. A later type or function can have the oid of a dropped one, so its name must match too.
+    fn check_needs(&self, target: &mut Target<'_>) -> Result<(), Error> {
+        let mut objects = self.file.prepare(NEEDABLE).map_err(failed)?;
+        let objects = objects.query_map([&self.name], |row| <(String, String)>::try_from(row));
+        for object in objects.map_err(failed)? {
+            let (key, sql) = object.map_err(failed)?;
+            let (mention, name, head) = match sql.split_once(r#""name":""#) {
+                Some((before, after)) => {
+                    let name = after.split('"').next().unwrap_or_default();
+                    (
+                        key.rsplit('/').next(),
+                        name,
+                        format!(r#"{before}"name":"{name}""#),
+                    )
+                }
+                None => (key.rsplit('.').next(), key.as_str(), String::new()),
+            };
+            let is_needed = self
+                .definitions
+                .iter()
+                .any(|own| own.contains(mention.unwrap_or_default()));
+            let find =
+                "SELECT count(*) FROM main.sqlite_schema WHERE name = ?1 AND substr(sql, 1, length(?2)) = ?2";
+            if is_needed && target.number(find, &[&key, &head])? == 0 {
+                return Err(Error::arguments(format!(
+                    "table {:?} needs {name:?}, which has been dropped or renamed since; restore the whole \
+                     database under a new name, and copy the table from there",
+                    self.name
+                )));
+            }
+        }
+        Ok(())
     }
 
     fn write_rows(&self, target: &mut Target<'_>) -> Result<(), Error> {
@@ -302,6 +339,23 @@ fn without_foreign_keys(sql: &str) -> String {
         copied = ranges.get(at - 1).map_or(sql.len(), |last| last.end);
     }
     kept + &sql[copied..]
+}
+
+/// Puts a prefix before the names of a table's keys, which PostgreSQL's dialect shows as indexes.
+fn with_prefixed_keys(mut sql: String, prefix: &str) -> String {
+    let tokens = orion_lexer::tokens(&sql).filter(|(_, token)| !token.is_blank());
+    let ranges = Vec::from_iter(tokens.map(|(range, _)| range));
+    for [first, name, kind] in ranges.array_windows().rev() {
+        let is = |range: &std::ops::Range<usize>, word: &str| {
+            sql.get(range.clone())
+                .is_some_and(|own| own.eq_ignore_ascii_case(word))
+        };
+        if is(first, "CONSTRAINT") && (is(kind, "PRIMARY") || is(kind, "UNIQUE")) {
+            let new = quoted(&format!("{prefix}_{}", unquoted(&sql[name.clone()])));
+            sql.replace_range(name.clone(), &new);
+        }
+    }
+    sql
 }
 
 /// Replaces the name in a stored definition, where it follows the word for its `kind`.

@@ -220,7 +220,7 @@ pub(crate) fn create(schema: &Schema, table: &Table) -> String {
         let columns = Vec::from_iter(table.columns.iter().map(|it| it.name.clone()));
         let query = view.source.as_ref().unwrap_or(&view.query);
         return format!(
-            "CREATE VIEW {} ({}) AS {query}",
+            "CREATE SQL SECURITY INVOKER VIEW {} ({}) AS {query}",
             quoted(&table.name),
             names(&columns)
         );

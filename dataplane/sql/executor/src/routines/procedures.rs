@@ -695,14 +695,14 @@ impl Caller<'_> {
             raw(channel).as_str().unwrap_or_default(),
             raw(payload).as_str().unwrap_or_default(),
         );
-        let channel = orion_actions::notifications::checked(channel, payload)
+        let channel = orion_session::notifications::checked(channel, payload)
             .map_err(|why| Error::new(state::INVALID_PARAMETER_VALUE, why))?;
         if !self.may_write {
             return Err(read_only().into());
         }
         // The first one creates the table. The front end has done so, because a running statement must not.
         for statement in
-            &orion_actions::notifications::statements(self.state(|state| state.context.pid), channel, payload)
+            &orion_session::notifications::statements(self.state(|state| state.context.pid), channel, payload)
                 [1..]
         {
             let arguments = statement.args.iter().map(raw);

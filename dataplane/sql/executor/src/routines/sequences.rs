@@ -7,7 +7,6 @@ use orion_lexer::names::quoted;
 use orion_sql_compiler::Counter;
 use orion_sql_compiler::routine::WRITE;
 use orion_sql_types::{Error, state};
-use rusqlite::OptionalExtension;
 
 /// The statement that moves a sequence up to a number again after a rollback, if the sequence still exists.
 pub fn advance(name: &str, number: i64) -> Statement {
@@ -105,10 +104,8 @@ impl Caller<'_> {
             let query = format!("SELECT last_value, is_called FROM {}", quoted(&counter.name));
             return Ok(connection.query_row(&query, [], |row| Ok((row.get(0)?, row.get(1)?)))?);
         };
-        let query = format!("SELECT seq FROM {rowids} WHERE name = ?");
-        let last = connection
-            .query_row(&query, [owner], |row| row.get::<_, i64>(0))
-            .optional()?;
+        let query = format!("SELECT max(seq) FROM {rowids} WHERE name = ?");
+        let last: Option<i64> = connection.query_row(&query, [owner], |row| row.get(0))?;
         // A running INSERT stores its last rowid only at its end.
         let query = format!("SELECT max(_rowid_) FROM {}", quoted(owner));
         let greatest: Option<i64> = connection.query_row(&query, [], |row| row.get(0))?;
@@ -126,9 +123,18 @@ impl Caller<'_> {
             return Ok(connection.execute(&update, (number, is_called)).map(drop)?);
         };
         let row = (number - i64::from(!is_called), owner);
-        if connection.execute(&format!("UPDATE {rowids} SET seq = ? WHERE name = ?"), row)? == 0 {
-            connection.execute(&format!("INSERT INTO {rowids} (seq, name) VALUES (?, ?)"), row)?;
-        }
+        match connection.execute(&format!("UPDATE {rowids} SET seq = ? WHERE name = ?"), row)? {
+            0 => connection.execute(&format!("INSERT INTO {rowids} (seq, name) VALUES (?, ?)"), row)?,
+            1 => 0,
+            // A running INSERT has not seen the row from above, and has added another. SQLite uses the first.
+            _ => {
+                let first = format!("SELECT min(rowid) FROM {rowids} WHERE name = ?1");
+                connection.execute(
+                    &format!("DELETE FROM {rowids} WHERE name = ?1 AND rowid > ({first})"),
+                    [owner],
+                )?
+            }
+        };
         Ok(())
     }
 }

@@ -16,16 +16,32 @@ const MARKED: [&str; 2] = [
     "OoDdHhLlTtbBBbCcDDdFfGIKklNnOPptTtTVYyZzGgNdZzlntACcLTszBEeJjqRrYyssYy",
 ];
 
-fn only(mut mapped: impl ExactSizeIterator<Item = char>) -> Option<char> {
-    (mapped.len() == 1).then(|| mapped.next()).flatten()
+/// The mapping of a letter, unless that has several characters or is newer than Unicode 17.
+fn only(letter: char, mut mapped: impl ExactSizeIterator<Item = char>) -> char {
+    let is_new = matches!(
+        letter,
+        '\u{277}'
+            | '\u{27c}'
+            | '\u{a7dd}'
+            | '\u{a7e2}'
+            | '\u{ab4b}'
+            | '\u{ab4c}'
+            | '\u{ab6c}'
+            | '\u{ab6d}'
+            | '\u{1df40}'..='\u{1df7f}'
+    );
+    (mapped.len() == 1 && !is_new)
+        .then(|| mapped.next())
+        .flatten()
+        .unwrap_or(letter)
 }
 
 pub(super) fn upper(letter: char) -> char {
-    only(letter.to_uppercase()).unwrap_or(letter)
+    only(letter, letter.to_uppercase())
 }
 
 pub(super) fn lower(letter: char) -> char {
-    only(letter.to_lowercase()).unwrap_or(letter)
+    only(letter, letter.to_lowercase())
 }
 
 pub(super) fn fold(letter: char) -> char {
