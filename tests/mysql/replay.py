@@ -17,7 +17,7 @@ from collections.abc import Iterator
 
 from compare import Answer, Server, difference
 
-PIECE = re.compile(r"""'(?:\\.|[^'\\])*'|"(?:\\.|[^"\\])*"|`[^`]*`|\#[^\n]*|.""", re.S)
+PIECE = re.compile(r"""'(?:\\.|[^'\\])*'|"(?:\\.|[^"\\])*"|`[^`]*`|\#[^\n]*|.""", re.DOTALL)
 REPLAYED = re.compile(r"(?i)\(*\s*(select|with|insert|replace|update|delete|truncate|alter|create|drop|rename)\b")
 # These depend on the server or on the moment, or reach beyond the database.
 SKIPPED = re.compile(r"(?i)@|\$|\b(row_count|\w+_lock|rand|uuid\w*|now|sysdate|cur(date|time)|current_\w+|(local|utc_)time\w*|utc_date|"

@@ -15,12 +15,12 @@ HERE = pathlib.Path(__file__).parent
 COLLATIONS = {"cp850_general_ci": 4, "utf8mb4_bin": 46, "utf8mb4_unicode_ci": 224, "utf8mb4_turkish_ci": 233}
 DEFINITIONS = [
     "SHOW FULL COLUMNS FROM film",
-    "SELECT table_name, table_collation, create_options, table_comment FROM information_schema.tables"
-    " WHERE table_schema = DATABASE() ORDER BY 1",
-    "SELECT table_name, index_name, column_name, sub_part, index_type, index_comment FROM information_schema.statistics"
-    " WHERE table_schema = DATABASE() ORDER BY 1, 2, 3",
-    "SELECT trigger_name, action_timing, event_manipulation, action_order, action_statement, sql_mode"
-    " FROM information_schema.triggers WHERE trigger_schema = DATABASE() ORDER BY 1",
+    ("SELECT table_name, table_collation, create_options, table_comment FROM information_schema.tables"
+    " WHERE table_schema = DATABASE() ORDER BY 1"),
+    ("SELECT table_name, index_name, column_name, sub_part, index_type, index_comment FROM information_schema.statistics"
+    " WHERE table_schema = DATABASE() ORDER BY 1, 2, 3"),
+    ("SELECT trigger_name, action_timing, event_manipulation, action_order, action_statement, sql_mode"
+    " FROM information_schema.triggers WHERE trigger_schema = DATABASE() ORDER BY 1"),
 ]
 SEED, ROUNDS = int(os.environ.get("ORION_SEED", "0")), int(os.environ.get("ORION_ROUNDS", "1000"))
 

@@ -15,10 +15,10 @@ from collections.abc import Iterator
 from compare import Answer, ask, connect, report
 from psycopg import pq
 
-PIECE = re.compile(r"""--[^\n]*|/\*.*?\*/|(?<!\w)[eE]'(?:\\.|''|[^'])*'|'[^']*'|"[^"]*"|(\$\w*\$).*?\1|\\[^\n]*|.""", re.S)
-CONTROL = re.compile(r"(begin|start|commit|end|rollback|abort|savepoint|release)\b", re.I)
+PIECE = re.compile(r"""--[^\n]*|/\*.*?\*/|(?<!\w)[eE]'(?:\\.|''|[^'])*'|'[^']*'|"[^"]*"|(\$\w*\$).*?\1|\\[^\n]*|.""", re.DOTALL)
+CONTROL = re.compile(r"(begin|start|commit|end|rollback|abort|savepoint|release)\b", re.IGNORECASE)
 # These depend on the server, and not on the data.
-SKIPPED = re.compile(r"^(explain|copy|vacuum|show|discard|fetch|move)\b|\b(random\w*|clock_timestamp|timeofday|ctid|txid_\w+)\b", re.I)
+SKIPPED = re.compile(r"^(explain|copy|vacuum|show|discard|fetch|move)\b|\b(random\w*|clock_timestamp|timeofday|ctid|txid_\w+)\b", re.IGNORECASE)
 
 
 def statements(text: str) -> Iterator[str]:

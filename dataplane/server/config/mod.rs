@@ -24,6 +24,7 @@ mod telemetry;
 mod template;
 #[cfg(test)]
 mod tests;
+mod yaml;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

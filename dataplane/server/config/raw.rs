@@ -267,9 +267,7 @@ impl Config {
         if is_empty {
             return Ok(Config::default());
         }
-        // Its errors would quote the lines around the mistake, where a token may be.
-        let options = serde_saphyr::options! { with_snippet: false };
-        serde_saphyr::from_str_with_options(text, options).map_err(Error::parse)
+        super::yaml::read(text).map_err(Error::parse)
     }
 
     pub(super) fn with(self, overrides: super::Overrides) -> Config {

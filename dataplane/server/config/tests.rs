@@ -113,6 +113,25 @@ fn the_examples_are_configurations() {
 }
 
 #[test]
+fn a_section_or_a_list_without_a_value_is_empty() {
+    let expected = format!("{:?}", Config::parse("{}").expect("valid"));
+    for text in [
+        "http:",
+        "http: ~\nlimits: null\ntemplates:\n",
+        "# Größe\r\nhttp:   # later\r\nlimits:\r\n",
+        "\u{feff}http:\nlimits:\n",
+        "{http: , limits: }",
+    ] {
+        let config = Config::parse(text).unwrap_or_else(|error| panic!("{text:?}: {error}"));
+        assert_eq!(format!("{config:?}"), expected, "{text:?}");
+    }
+    for wrong in ["http:\nlimits: 5", "http:\nlimits: nullable"] {
+        let error = Config::parse(wrong).expect_err(wrong).to_string();
+        assert!(error.contains("line 2"), "{error}");
+    }
+}
+
+#[test]
 fn every_commented_key_of_the_template_is_known() {
     let text: String = template()
         .lines()

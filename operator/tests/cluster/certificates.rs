@@ -116,7 +116,7 @@ pub fn authority(from: i64, until: i64) -> CertifiedIssuer<'static, KeyPair> {
         .distinguished_name
         .push(DnType::CommonName, "orion peers of main");
     live(&mut params, from, until);
-    let key = KeyPair::generate().expect("a key");
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key");
     CertifiedIssuer::self_signed(params, key).expect("an authority")
 }
 

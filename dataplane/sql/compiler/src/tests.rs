@@ -231,8 +231,8 @@ fn what_is_not_supported_is_refused_by_its_name() {
     let shop = shop();
     for (sql, name) in [
         (
-            "SELECT percentile_cont(0.5) WITHIN GROUP (ORDER BY id) FROM sale",
-            "percentile_cont",
+            "SELECT percentile_disc(0.5) WITHIN GROUP (ORDER BY id) FROM sale",
+            "percentile_disc",
         ),
         ("SELECT soundex(code) FROM sale", "soundex"),
         ("SELECT id FROM sale GROUP BY ROLLUP (id)", "ROLLUP"),
@@ -240,13 +240,9 @@ fn what_is_not_supported_is_refused_by_its_name() {
         ("SELECT 'a' SIMILAR TO 'b'", "SIMILAR TO"),
         ("SELECT 'NaN'::float8", "NaN"),
         ("SELECT '{{1}}'::int[]", "dimension"),
-        (
-            "WITH gone AS (DELETE FROM sale RETURNING id) SELECT * FROM gone",
-            "WITH",
-        ),
         ("CREATE TABLE t (a money)", "money"),
         ("CREATE TABLE t (a int) PARTITION BY RANGE (a)", "PARTITION"),
-        ("CREATE TYPE mood AS ENUM ('a')", "CREATE TYPE"),
+        ("CREATE TYPE pair AS (a int, b int)", "other than an enum"),
         ("COPY sale FROM '/etc/passwd'", "STDIN"),
     ] {
         let error = shop.error(sql);
@@ -260,6 +256,12 @@ fn what_is_not_supported_is_refused_by_its_name() {
 #[test]
 fn every_relation_of_the_catalog_can_be_read() {
     let shop = shop();
+    // Only Orion's connections have this function. The shop has no sequence for it to read.
+    let flags = rusqlite::functions::FunctionFlags::default();
+    let added = shop
+        .0
+        .create_scalar_function(crate::routine::READ, -1, flags, |_| Ok(0));
+    added.expect("valid");
     shop.rows("CREATE TABLE line (sale int REFERENCES sale, n int CHECK (n > 0))");
     shop.rows("CREATE VIEW dear AS SELECT * FROM sale WHERE price > 100");
     for name in crate::postgres::catalog::ENTRIES
@@ -318,6 +320,12 @@ fn every_function_can_be_called_with_the_types_of_its_signature() {
             registered.expect(name);
         }
     }
+    for name in [crate::routine::PURE, crate::routine::READ, crate::routine::WRITE] {
+        let flags = rusqlite::functions::FunctionFlags::default();
+        shop.0
+            .create_scalar_function(name, -1, flags, |_| Ok(0))
+            .expect(name);
+    }
     let argument = |pattern| match pattern {
         Pattern::Exact(ty) => format!("NULL::{ty}"),
         Pattern::Array => "NULL::int[]".to_owned(),
@@ -326,7 +334,7 @@ fn every_function_can_be_called_with_the_types_of_its_signature() {
     for (signature, needs_window) in
         crate::analyze::signatures().filter(|(it, _)| it.name.starts_with(char::is_alphabetic))
     {
-        let patterns = (0..6)
+        let patterns = (0..10)
             .find_map(|count| signature.parameters(count))
             .expect("it takes few arguments");
         let arguments = crate::sql::list(patterns.map(argument)).replace("NULL::int4", "1");
@@ -336,27 +344,33 @@ fn every_function_can_be_called_with_the_types_of_its_signature() {
             if needs_window { " OVER ()" } else { "" }
         );
         let plan = shop.plan(&sql).unwrap_or_else(|error| panic!("{sql}: {error:?}"));
-        // Orion's connections add these two.
+        // Orion's connections add these.
         let prepared = shop.0.prepare(
             &plan.steps[0]
                 .sql
                 .replace("gen_random_uuid()", "0")
+                .replace("uuid7()", "0")
                 .replace("generate_series(", "json_each("),
         );
         prepared.unwrap_or_else(|error| panic!("{sql}: {error}"));
     }
 }
 
+/// Each level repeats its operand in the translation.
+fn doubling() -> String {
+    let arms = " WHEN 1 THEN 2 WHEN 2 THEN 1 END";
+    format!("SELECT {}1{}", "CASE ".repeat(40), arms.repeat(40))
+}
+
 #[test]
 fn a_long_or_deep_statement_is_refused_without_overflowing_the_stack() {
     let database = Database::new("");
     let nested = format!("SELECT {}1{}", "(".repeat(500), ")".repeat(500));
-    let doubling = format!("SELECT {}1{}", "nullif(".repeat(40), ", 2)".repeat(40));
     for sql in [
         format!("SELECT 1{}", "+1".repeat(50_000)),
         "SELECT 1 UNION ".repeat(20_000) + "SELECT 1",
         nested,
-        doubling,
+        doubling(),
     ] {
         assert_eq!(database.error(&sql).state, state::STATEMENT_TOO_COMPLEX);
     }
@@ -370,7 +384,7 @@ fn a_long_or_deep_statement_of_mysql_is_refused_too() {
         format!("SELECT 1{}", "+1".repeat(50_000)),
         format!("SELECT 1{}", " DIV 1".repeat(50_000)),
         format!("SELECT {}1", "!-".repeat(5_000)),
-        format!("SELECT {}1{}", "nullif(".repeat(40), ", 2)".repeat(40)),
+        doubling(),
     ] {
         let state = translate(&sql).map(drop).map_err(|it| it.state);
         assert_eq!(state, Err(state::STATEMENT_TOO_COMPLEX), "{}", &sql[..20]);

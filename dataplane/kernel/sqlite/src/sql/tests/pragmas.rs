@@ -100,8 +100,8 @@ fn every_pragma_answers_in_the_shape_of_stock_sqlite() {
             if LISTS.contains(&name.as_str()) {
                 expected.1 = seen.1;
             } else if name == "collation_list" {
-                // PostgreSQL's dialect adds four, MySQL's one, and `text_nocase` is the sixth.
-                expected.1 += 6;
+                // PostgreSQL's dialect adds five, MySQL's one, and `text_nocase` is the seventh.
+                expected.1 += 7;
             }
             assert_eq!(seen, expected, "{sql}");
             compared += 1;
