@@ -49,13 +49,14 @@ test("Kysely's Migrator rebuilds a parent table", async (t) => {
     const client = await library(t);
     const db = new Kysely({ dialect: new LibsqlDialect({ url: client.databaseUrl }) });
     t.after(() => db.destroy());
-    const up = async ({ schema }) => {
+    const up = async (migration) => {
+        const { schema } = migration;
         await schema
             .createTable("author_new")
             .addColumn("id", "integer", (column) => column.primaryKey())
             .addColumn("name", "text", (column) => column.notNull())
             .execute();
-        await sql`INSERT INTO author_new SELECT id, name FROM author`.execute(db);
+        await sql`INSERT INTO author_new SELECT id, name FROM author`.execute(migration);
         await schema.dropTable("author").execute();
         await schema.alterTable("author_new").renameTo("author").execute();
     };
