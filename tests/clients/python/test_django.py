@@ -7,27 +7,26 @@ from pathlib import Path
 
 import pytest
 
-# The script `test` installs requirements-old-django.txt in that folder.
-OLD_DJANGO = {"PYTHONPATH": os.environ["OLD_DJANGO"]}
+# The script `test` installs requirements-old-django.txt for that Python.
+OLD_DJANGO = os.environ["OLD_DJANGO"]
 
 
 @pytest.mark.parametrize(
-    ("engine", "scheme", "environment"),
+    ("engine", "scheme", "python"),
     [
         pytest.param("libsql.db.backends.sqlite3", "ws", OLD_DJANGO, id="django-libsql over WebSocket"),
-        pytest.param("django_libsql", "http", {}, id="django-libsql-backend over HTTP"),
+        pytest.param("django_libsql", "http", sys.executable, id="django-libsql-backend over HTTP"),
     ],
 )
-def test_migrations_keep_the_rows_and_the_orm_works(url, connection, engine, scheme, environment):
+def test_migrations_keep_the_rows_and_the_orm_works(url, connection, engine, scheme, python):
     # Django reads its settings once in a process, so each command gets its own.
     def run(*args):
         settings = {
-            **environment,
             "DJANGO_SETTINGS_MODULE": "library.settings",
             "DATABASE_ENGINE": engine,
             "DATABASE_URL": url.replace("http", scheme, 1),
         }
-        command = [sys.executable, "-m", *args]
+        command = [python, "-m", *args]
         subprocess.run(command, cwd=Path(__file__).parent, env=os.environ | settings, check=True, timeout=120)
 
     run("django", "migrate", "library", "0001")
