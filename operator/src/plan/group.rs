@@ -197,6 +197,9 @@ impl Planner<'_> {
             }
             // Afterwards: one that fails holds up no repair.
             self.label(entries.iter().filter(|entry| !joins(entry)), false);
+        } else if takeover::awaits_restart(self.observed) {
+            // Their replacements may need their machines, and the group has no leader before those run.
+            self.take_down(entries);
         }
         self.grow_disks(entries);
         self.lead_as_asked(entries);
@@ -353,8 +356,8 @@ impl Planner<'_> {
 
     /// Deletes the objects of members that are out of Raft.
     ///
-    /// INVARIANT: this is called only with a leader's membership, and affects only members that it does not
-    /// contain. Tested by `nothing_is_deleted_while_the_groups_state_is_unknown`.
+    /// INVARIANT: this affects only members that a leader's membership lacks, or whose membership a takeover has
+    /// ended. Tested by `nothing_is_deleted_while_the_groups_state_is_unknown`.
     fn take_down(&mut self, entries: &[Entry<'_>]) {
         for entry in entries.iter().filter(|entry| entry.node.is_none()) {
             // A lost member goes once another has its place.

@@ -6,6 +6,7 @@
 
 use super::action::{Action, Restart};
 use super::observed::{Membership, Observed, PodSeen};
+use super::takeover;
 use crate::names::MemberName;
 use orion_api::NodeId;
 use orion_crds::group::{DeletionPolicy, Role};
@@ -55,6 +56,13 @@ fn one(observed: &Observed, action: &Action) -> Option<String> {
             }
             (!has_majority(observed, membership, &next, None))
                 .then(|| "the new voters would have no majority that is ready".into())
+        }
+        Action::DeleteMember { member } | Action::MarkClaim { member }
+            if takeover::awaits_restart(observed) =>
+        {
+            let leaves = observed.members.get(member).is_some_and(|seen| seen.is_leaving);
+            (!leaves)
+                .then(|| format!("{member}: it is taken down after a takeover although it is not leaving"))
         }
         Action::DeleteMember { member } => gone_from_raft(observed, member, "its StatefulSet is deleted"),
         Action::MarkClaim { member } => gone_from_raft(observed, member, "its disk is marked for deletion"),

@@ -1,12 +1,12 @@
 //! The planner's view of a group. An [`Entry`] joins a member's set, pod and Raft node, and its [`Fate`] says
 //! whether the member stays, leaves or is lost.
 
-use super::observed::{MemberSeen, Membership, Observed, PodSeen, RaftMember};
+use super::observed::{MemberSeen, Membership, Observed, PodProblemKind, PodSeen, RaftMember};
 use super::takeover;
 use crate::names::{self, MemberName};
 use orion_api::NodeId;
 use orion_api::admin::{Problem, ProblemKind};
-use orion_crds::group::{Member, MemberSet, MemberState, Role};
+use orion_crds::group::{AntiAffinity, Member, MemberSet, MemberState, Role};
 use orion_plan::Seen;
 use std::collections::BTreeSet;
 
@@ -113,7 +113,7 @@ pub(super) fn entries(observed: &Observed) -> Vec<Entry<'_>> {
             let is_missed = node.is_some_and(|(_, node)| node.is_reachable == Some(false));
             let is_lost = given_up.contains(&name.pod(group))
                 || seen.machine_is_gone
-                || (seen.machine_is_overdue && is_missed)
+                || ((seen.machine_is_overdue || is_shut_out(observed, name, seen)) && is_missed)
                 || has_lost_its_disk(seen, node.is_some());
             Entry {
                 problems: observed.answers.get(name).map_or(&[], Vec::as_slice),
@@ -148,8 +148,8 @@ fn is_member(observed: &Observed, entry: &Entry<'_>) -> bool {
                 |member: &&&Member| !matches!(member.state, Some(MemberState::Leaving | MemberState::Lost));
             // A leaving member may be out of Raft by now. Members that stay are restored first, and the first
             // to answer reports the voters. If none of them was ever in Raft, the leaving member holds the
-            // only copy of the data.
-            let has_others = was_in.iter().any(|member| stays(&member));
+            // only copy of the data, unless another group has taken that over.
+            let has_others = was_in.iter().any(|member| stays(&member)) || takeover::awaits_restart(observed);
             let is_back = |member: &&Member| {
                 member.pod == pod
                     && (stays(&member) || (!has_others && member.state == Some(MemberState::Leaving)))
@@ -167,6 +167,22 @@ fn has_lost_its_disk(seen: &MemberSeen, is_in_raft: bool) -> bool {
         Some(claim) => claim.is_lost || (claim.is_terminating && is_in_raft),
         None => is_in_raft && !seen.pod.as_ref().is_some_and(|pod| pod.is_running),
     }
+}
+
+/// Whether a member cannot be scheduled while another one runs on the machine of its disk. That happens if a
+/// replacement has taken the machine, and the member then turned out to vote.
+fn is_shut_out(observed: &Observed, name: &MemberName, seen: &MemberSeen) -> bool {
+    let problem = seen.pod.as_ref().and_then(|pod| pod.problem.as_ref());
+    let machine = seen.claim.as_ref().and_then(|claim| claim.machine.as_ref());
+    let takes_machine = |(other, seen): (&MemberName, &MemberSeen)| {
+        let is_there = |pod: &PodSeen| !pod.is_terminating && pod.machine.as_ref() == machine;
+        other != name && !seen.is_leaving && seen.pod.as_ref().is_some_and(is_there)
+    };
+    let keeps_apart = |set: &MemberSet| set.name == name.set && set.anti_affinity == AntiAffinity::Required;
+    problem.is_some_and(|problem| problem.kind == PodProblemKind::Unschedulable)
+        && machine.is_some()
+        && observed.group.spec.member_sets.iter().any(keeps_apart)
+        && observed.members.iter().any(takes_machine)
 }
 
 /// Marks the surplus members. An earlier choice stands, unless the member is wanted again and still in Raft.
@@ -197,6 +213,9 @@ fn choose_who_leaves(entries: &mut [Entry<'_>], membership: Option<&Membership>,
                     entry.seen.is_leaving,
                     !leads,
                     !entry.votes(),
+                    // A leaving member's node may join Raft just as its StatefulSet is deleted, and the mark
+                    // with it. If it came back, its replacement could already be on the machine of its disk.
+                    !entry.seen.has_statefulset || entry.seen.is_terminating,
                     !entry.is_ready(),
                     neighbours(entry.seen, &kept, |pod| &pod.zone),
                     neighbours(entry.seen, &kept, |pod| &pod.machine),

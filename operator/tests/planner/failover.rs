@@ -9,6 +9,7 @@ use orion_api::admin::{
 };
 use orion_crds::condition::{Status, find};
 use orion_crds::group::{OnScaleDown, Phase, Takeover, condition, reason};
+use orion_operator::names;
 use orion_operator::plan::{Action, Follower, Observed, Plan, Seen, Surroundings, group_notices};
 use orion_plan::plan_settings;
 use serde_json::{Value, json};
@@ -298,4 +299,36 @@ fn the_disks_of_a_group_that_was_taken_over_are_kept() {
     };
     assert!(deletes_disks(None));
     assert!(!deletes_disks(Some(takeover())));
+}
+
+#[test]
+fn members_that_were_being_replaced_free_their_machines_for_the_restart_after_a_takeover() {
+    let mut world = settled(3);
+    world.annotate(names::REPLACE, "g-a-0-0,g-a-1-0,g-a-2-0");
+    world.reconcile(usize::MAX);
+    world.annotate(names::REPLACE, "");
+    let mut observed = world.observed();
+    observed.membership = Seen::Unknown;
+    let deleted = |observed: &Observed| {
+        let actions = world.plan_of(observed).actions.into_iter();
+        Vec::from_iter(actions.filter_map(|action| match action {
+            Action::DeleteMember { member } => Some(member.number),
+            _ => None,
+        }))
+    };
+    assert!(deleted(&observed).is_empty(), "they may have the only copy");
+    observed.failover.takeover = Some(takeover());
+    assert_eq!(deleted(&observed), [0, 1, 2]);
+
+    observed.group.status = Some(world.plan_of(&observed).status);
+    for number in 0..3 {
+        let seen = observed
+            .members
+            .get_mut(&member("a", number))
+            .expect("it has a disk");
+        (seen.has_statefulset, seen.is_leaving, seen.pod) = (false, false, None);
+    }
+    let plan = world.plan_of(&observed);
+    let pods = Vec::from_iter(plan.status.members.iter().map(|member| member.pod.as_str()));
+    assert_eq!(pods, ["g-a-3-0", "g-a-4-0", "g-a-5-0"]);
 }

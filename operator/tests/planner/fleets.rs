@@ -448,3 +448,22 @@ fn a_fleet_that_is_created_again_adopts_its_groups_and_keeps_their_image() {
     assert_eq!(world.log[decided].1, "AddGroup");
     assert_eq!(images(&world), ["orion:7"; 4]);
 }
+
+#[test]
+fn a_database_that_moves_counts_once() {
+    let mut world = World::new(json!({}));
+    world.fill(45);
+    let mut observed = world.observed();
+    let adds = |observed: &_| {
+        world
+            .plan_of(observed)
+            .decisions
+            .iter()
+            .any(|decision| decision.action == "AddGroup")
+    };
+    assert!(adds(&observed));
+    for report in &mut observed.described.as_mut().expect("reports").groups {
+        report.moving = 20;
+    }
+    assert!(!adds(&observed));
+}

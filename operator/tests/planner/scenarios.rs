@@ -3,9 +3,11 @@
 use crate::world::{BROKEN, Disk, Node, STRANGE, World, member, voters};
 use orion_api::NodeId;
 use orion_api::admin::{Problem, ProblemKind};
-use orion_crds::group::{DeletionPolicy, MemberState, Phase, Role, reason};
+use orion_crds::group::{AntiAffinity, DeletionPolicy, MemberState, Phase, Role, reason};
 use orion_operator::names::{self, MemberName};
-use orion_operator::plan::{Action, Observed, Restart, Seen, configured, voters_now};
+use orion_operator::plan::{
+    Action, MemberSeen, Observed, PodProblem, PodProblemKind, Restart, Seen, configured, voters_now,
+};
 use serde_json::{Value, json};
 
 pub fn settled(replicas: u32) -> World {
@@ -744,6 +746,63 @@ fn a_member_that_leaves_asks_for_no_vote() {
     let expected = [(0, true), (1, false), (2, true), (3, false)];
     let expected = expected.map(|(number, votes)| (member("a", number), votes));
     assert_eq!(configured(&world.observed(), &[]), expected);
+}
+
+#[test]
+fn a_learner_that_was_taken_down_does_not_displace_its_replacement() {
+    let mut world = settled(3);
+    world.annotate(names::REPLACE, "g-a-1-0");
+    world.reconcile(usize::MAX);
+    world.annotate(names::REPLACE, "");
+    let mut observed = world.observed();
+    let old = member("a", 1);
+    let Seen::Known(membership) = &mut observed.membership else {
+        panic!("the group has a leader");
+    };
+    let (node, _) = membership.node_of(&old).expect("it is in Raft");
+    let learner = membership.members.get_mut(&node).expect("it is in Raft");
+    (learner.votes, learner.role) = (false, Role::Learner);
+    let seen = observed.members.get_mut(&old).expect("its disk is left");
+    *seen = MemberSeen {
+        claim: seen.claim.take(),
+        ..MemberSeen::default()
+    };
+    assert_eq!(world.plan_of(&observed).actions, [Action::RemoveNode { node }]);
+}
+
+#[test]
+fn a_voter_is_replaced_if_another_member_has_taken_the_machine_of_its_disk() {
+    let world = settled(3);
+    let shut_out = member("a", 1);
+    let is_replaced = |machine: &str, is_reachable| {
+        let mut observed = world.observed();
+        observed.group.spec.member_sets[0].anti_affinity = AntiAffinity::Required;
+        for (name, seen) in &mut observed.members {
+            let pod = seen.pod.as_mut().expect("it runs");
+            pod.machine = (*name != shut_out).then(|| format!("machine-{}", name.number));
+            if *name == shut_out {
+                seen.claim.as_mut().expect("it has a disk").machine = Some(machine.to_owned());
+                pod.is_ready = false;
+                pod.problem = Some(PodProblem {
+                    kind: PodProblemKind::Unschedulable,
+                    message: "no machine fits".to_owned(),
+                });
+            }
+        }
+        if let Seen::Known(membership) = &mut observed.membership {
+            let nodes = membership.members.values_mut();
+            nodes
+                .filter(|node| node.member.as_ref() == Some(&shut_out))
+                .for_each(|node| node.is_reachable = is_reachable);
+        }
+        let actions = world.plan_of(&observed).actions;
+        actions
+            .iter()
+            .any(|action| matches!(action, Action::CreateMember { .. }))
+    };
+    assert!(is_replaced("machine-2", Some(false)));
+    assert!(!is_replaced("machine-1", Some(false)), "its machine is free");
+    assert!(!is_replaced("machine-2", None), "no leader misses it");
 }
 
 #[test]

@@ -16,6 +16,8 @@ struct Share<'a> {
     is_own: bool,
     is_open: bool,
     databases: u64,
+    /// The running moves to and from it.
+    moving: u64,
     limit: u64,
     bytes: u64,
     load: f64,
@@ -29,6 +31,7 @@ impl<'a> Share<'a> {
             is_own: false,
             is_open: report.closed.is_none(),
             databases: report.databases,
+            moving: report.moving,
             limit: report.databases_max,
             bytes: report.size_bytes,
             // A new leader's first seconds say little.
@@ -147,6 +150,9 @@ impl<'a> Capacity<'a> {
             figures,
         };
         let databases: u64 = self.shares.iter().map(|share| share.databases).sum();
+        // Both groups of a move count its database.
+        let moving: u64 = self.shares.iter().map(|share| share.moving).sum();
+        let databases = databases.saturating_sub(moving.div_ceil(2));
         let room: u64 = self.open().map(|share| share.limit.min(each)).sum();
         let by_count = usage(
             databases as f64,
