@@ -34,19 +34,22 @@ async fn a_chunked_commit_ends_at_the_first_refused_chunk() {
     let stalls = orion_core::failpoints::Fault::inject("log::sync_error", "pause", dir.path());
     let comes_between = async {
         until("two parts are on their way", || group.proposals_in_flight() == 2).await;
-        // It takes the place of the third.
-        let other = Kind::Pages(Pages {
-            transaction: queue.last_in_parts(),
-            ..setup.parts(&[2]).remove(0)
-        });
-        group.propose(Proposal::new(other), drop).expect("proposed");
+        // These restart the transaction and take the place of its third part. A proposal is counted just
+        // before Raft has it, so the third alone could overtake the second and be refused itself.
+        for part in setup.parts(&[0, 1, 2]) {
+            let other = Kind::Pages(Pages {
+                transaction: queue.last_in_parts(),
+                ..part
+            });
+            group.propose(Proposal::new(other), drop).expect("proposed");
+        }
         drop(stalls);
     };
     let (refused, ()) = tokio::join!(
         setup.try_run(&["INSERT INTO t (v) VALUES (randomblob(7000000))"]),
         comes_between
     );
-    let error = refused.expect_err("the third part is refused");
+    let error = refused.expect_err("a part is refused");
     assert_eq!(error.code, Code::NotLeader, "nothing was applied: {error:?}");
     assert!(queue.parts_arrived() <= 3, "and what was in the air with it");
     until("the parts are dropped", || {
