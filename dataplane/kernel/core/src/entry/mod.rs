@@ -71,6 +71,9 @@ pub const SEALED_SECRET_FORMAT: u32 = 7;
 /// The first level with sequences, types, functions and triggers of the PostgreSQL and MySQL dialects.
 pub const ROUTINE_FORMAT: u32 = 7;
 
+/// The level since which an approximate vector index has blocks of short codes, and can order by inner product.
+pub const VECTOR_BLOCK_FORMAT: u32 = 7;
+
 /// The level since which a tombstone has its [`LastState`], and a group can [`Inherit`] it.
 pub const TOMBSTONE_FORMAT: u32 = 6;
 

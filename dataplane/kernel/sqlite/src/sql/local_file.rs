@@ -55,5 +55,5 @@ pub fn convert_vector_indexes(
     path: &Path,
     is_cancelled: impl FnMut() -> bool + Clone + Send + 'static,
 ) -> Result<(), FileError> {
-    LocalFile::Path(path).convert_vector_indexes(is_cancelled)
+    LocalFile::Path(path).convert_vector_indexes(orion_core::entry::FORMAT_LEVEL, is_cancelled)
 }

@@ -91,3 +91,4 @@ pub use statistics::{Cost, Observer, SHAPES_MAX, Shape, Statistics};
 pub use structure::FileError;
 pub use system_views::SystemViews;
 pub use table_restore::SavedTable;
+pub use vector::{INDEXED_SEARCHES as INDEXED_VECTOR_SEARCHES, SCANS as VECTOR_SCANS, vector_search};

@@ -24,11 +24,12 @@ pub(super) const KEY: KeyFunction = KeyFunction {
     usage: "column",
 };
 
-/// The rows within a distance, nearest first.
+/// The rows within a distance, nearest first. With `boxes_only` it measures to their boxes, and reads no row.
 pub(super) static WITHIN: TableFunction = TableFunction {
     name: "spatial_within",
     columns: &["row_id", "distance"],
-    parameters: &["index_name", "search_origin", "distance_max"],
+    parameters: &["index_name", "search_origin", "distance_max", "boxes_only"],
+    hidden_columns: &[],
     required: 3,
     estimated_rows: 100,
     estimated_cost: 1000.0,
@@ -128,13 +129,14 @@ fn search(
     arguments: &[Option<Value>],
     extent: fn(&Call<'_>) -> orion_extension::Result<(f64, usize)>,
 ) -> Result<Values> {
+    let boxes_only = arguments.get(3) == Some(&Some(Value::Integer(1)));
     let arguments = Vec::from_iter(arguments.iter().flatten().map(ValueRef::from));
     let caller = Caller::on(sqlite);
     let rows = caller.with(name, &arguments, |call| {
         let index = find_index(sqlite, &call.text(0)?)?;
         match arguments.contains(&ValueRef::Null) {
             true => Ok(Vec::new()),
-            false => nearest(sqlite, &index, call, extent(call)?),
+            false => nearest(sqlite, &index, call, extent(call)?, boxes_only),
         }
     })?;
     Ok(crate::vfs::holding(
@@ -166,6 +168,7 @@ fn nearest(
     index: &ShadowIndex,
     call: &Call<'_>,
     (reach, count): (f64, usize),
+    boxes_only: bool,
 ) -> orion_extension::Result<Vec<(i64, f64)>> {
     let mut nodes = sqlite.prepare(&format!(
         "SELECT data FROM {} WHERE nodeno = ?",
@@ -206,6 +209,7 @@ fn nearest(
                     );
                 }
             }
+            Item::Row(id) if boxes_only => found.push((id, f64::from_bits(bits))),
             Item::Row(id) => {
                 // The running statement may have changed a row, and updates the index when it ends.
                 let mut rows = values.query([id])?;

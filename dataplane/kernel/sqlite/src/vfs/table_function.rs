@@ -32,6 +32,8 @@ pub(crate) struct TableFunction {
     /// The names of the result columns.
     pub(crate) columns: &'static [&'static str],
     pub(crate) parameters: &'static [&'static str],
+    /// The result columns that `*` leaves out. Their values follow those of the others.
+    pub(crate) hidden_columns: &'static [&'static str],
     /// How many of the parameters, from the left, need an argument.
     pub(crate) required: usize,
     /// The planner's estimates for the number of rows, and for the cost of one call.
@@ -55,6 +57,7 @@ impl From<&orion_extension::TableFunction> for TableFunction {
             name: function.name,
             columns: function.columns,
             parameters: function.parameters,
+            hidden_columns: &[],
             required: function.required,
             estimated_rows: 1000,
             // A join must not call it again for each row of another table.
@@ -125,7 +128,9 @@ unsafe impl VTab for Connected {
     ) -> Result<(Cow<'static, CStr>, Connected)> {
         let function = *aux.ok_or_else(|| Error::ModuleError("the module has no function".to_owned()))?;
         connection.config(VTabConfig::Innocuous)?;
-        let parameters = function.parameters.join(" HIDDEN, ");
+        let parameters = [function.parameters, function.hidden_columns]
+            .concat()
+            .join(" HIDDEN, ");
         let declaration = format!(
             "CREATE TABLE x({}, {parameters} HIDDEN)",
             function.columns.join(", ")
@@ -230,8 +235,9 @@ unsafe impl VTabCursor for Cursor<'_> {
 
     fn next(&mut self) -> Result<()> {
         self.current.clear();
-        self.current
-            .extend(self.values.by_ref().take(self.table.function.columns.len()));
+        let function = &self.table.function;
+        let width = function.columns.len() + function.hidden_columns.len();
+        self.current.extend(self.values.by_ref().take(width));
         self.position += 1;
         Ok(())
     }
@@ -242,7 +248,8 @@ unsafe impl VTabCursor for Cursor<'_> {
 
     fn column(&self, context: &mut Context, index: c_int) -> Result<()> {
         let value = match (index as usize).checked_sub(self.table.function.columns.len()) {
-            Some(place) => self.arguments.get(place).and_then(Option::as_ref),
+            Some(place) if let Some(argument) = self.arguments.get(place) => argument.as_ref(),
+            Some(_) => self.current.get(index as usize - self.arguments.len()),
             None => self.current.get(index as usize),
         };
         context.set_result(value.unwrap_or(&Value::Null))
@@ -251,7 +258,7 @@ unsafe impl VTabCursor for Cursor<'_> {
     /// An only column of integers is its own rowid. Queries for libSQL join on the rowid of `vector_top_k`.
     fn rowid(&self) -> Result<i64> {
         Ok(match self.current[..] {
-            [Value::Integer(value)] => value,
+            [Value::Integer(value), ..] if self.table.function.columns.len() == 1 => value,
             _ => self.position,
         })
     }

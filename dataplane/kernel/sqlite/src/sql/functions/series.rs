@@ -12,6 +12,7 @@ pub(super) static GENERATE_SERIES: TableFunction = TableFunction {
     name: "generate_series",
     columns: &["value"],
     parameters: &["start", "stop", "step"],
+    hidden_columns: &[],
     required: 1,
     estimated_rows: 1000,
     estimated_cost: 1.0,

@@ -101,6 +101,13 @@ impl ShadowIndex {
         )
     }
 
+    pub(super) fn has_table(&self, sqlite: &Connection, suffix: &str) -> Result<bool> {
+        sqlite.table_exists(
+            Some("main"),
+            &format!("{PREFIX}{}_{suffix}", self.definition.name),
+        )
+    }
+
     fn query(&self, columns: &str) -> String {
         let condition = self.definition.condition.as_deref().unwrap_or("1");
         format!(
@@ -123,12 +130,12 @@ impl ShadowIndex {
         self.definition.name == other.definition.name && self.kind == other.kind
     }
 
-    /// Creates its tables anew, and fills them.
-    pub(super) fn build(&self, sqlite: &Connection) -> Result<()> {
+    /// Creates its tables anew in the format of this level, and fills them.
+    pub(super) fn build(&self, sqlite: &Connection, format_level: u32) -> Result<()> {
         self.drop_tables(sqlite)?;
         match self.kind {
             Kind::Boxes => Boxes::create_tables(sqlite, self)?,
-            Kind::Lists(_) => Lists::create_tables(sqlite, self)?,
+            Kind::Lists(space) => Lists::create_tables(sqlite, self, space, format_level)?,
         }
         let count = sqlite.query_row(&self.query("count(*)"), [], |row| row.get(0))?;
         let mut store = self.open(sqlite, count)?;

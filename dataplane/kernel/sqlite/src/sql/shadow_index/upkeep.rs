@@ -2,11 +2,12 @@
 //!
 //! In a database that has one, each write runs in a savepoint. The preupdate hook collects the rowids whose
 //! values change, and their entries are replaced before the savepoint is released. A change of the schema builds
-//! and drops the tables of the indexes that it adds and removes. In any other database, a write only compares the
-//! schema cookie with that of the last check.
+//! and drops the tables of the indexes that it adds and removes, and REINDEX builds them again. In any other
+//! database, a write only compares the schema cookie with that of the last check.
 
 use super::{PREFIX, ShadowIndex};
 use crate::sql::connection::Connection;
+use crate::sql::dialect::tokens;
 use crate::sql::error::refusal;
 use crate::sql::row_changes::{Effect, Stepped, Undo};
 use crate::sql::schema_change::SchemaChange;
@@ -43,8 +44,11 @@ impl Known {
 }
 
 /// The rowids that a statement has changed for one index.
-#[derive(Clone, Default)]
-struct Changed(Vec<RangeInclusive<i64>>);
+struct Changed {
+    runs: Vec<RangeInclusive<i64>>,
+    /// Whether the index must be built again.
+    is_whole: bool,
+}
 
 impl Changed {
     fn note(&mut self, index: &ShadowIndex, row: &RowChange<'_>) -> Result<()> {
@@ -59,22 +63,34 @@ impl Changed {
     }
 
     fn add(&mut self, rowid: i64) {
-        match (self.0.len(), self.0.last_mut()) {
+        match (self.runs.len(), self.runs.last_mut()) {
             (_, Some(run)) if (*run.start()..=run.end().saturating_add(1)).contains(&rowid) => {
                 *run = *run.start()..=rowid.max(*run.end())
             }
-            (RUNS_MAX, _) => {}
-            _ => self.0.push(rowid..=rowid),
+            (RUNS_MAX, _) => self.is_whole = true,
+            _ => self.runs.push(rowid..=rowid),
         }
     }
 
-    fn apply(self, index: &ShadowIndex, sqlite: &rusqlite::Connection) -> Result<()> {
-        match self.0.len() {
-            0 => Ok(()),
-            RUNS_MAX => index.build(sqlite),
-            _ => index.update(sqlite, self.0.into_iter().flatten()),
+    fn apply(self, index: &ShadowIndex, sqlite: &rusqlite::Connection, format_level: u32) -> Result<()> {
+        match self.runs.is_empty() {
+            _ if self.is_whole => index.build(sqlite, format_level),
+            true => Ok(()),
+            false => index.update(sqlite, self.runs.into_iter().flatten()),
         }
     }
+}
+
+/// The index or table that a REINDEX names, which is empty for all. `None` for another statement.
+fn reindexed(sql: &str) -> Option<String> {
+    let mut words = tokens::of_statement(sql);
+    words.next().filter(|verb| verb.is("REINDEX"))?;
+    Some(
+        words
+            .last()
+            .map(|name| tokens::unquoted(name.text).into_owned())
+            .unwrap_or_default(),
+    )
 }
 
 impl Connection {
@@ -85,7 +101,10 @@ impl Connection {
         change: Option<&SchemaChange>,
         step: impl FnOnce() -> Stepped<T>,
     ) -> Stepped<T> {
-        let effect = Effect::of(sql).filter(|_| !self.link.is_read_only() && !self.link.lacks_write_lock());
+        let effect = Effect::of(sql);
+        let reindexed = effect.is_none().then(|| reindexed(sql)).flatten();
+        let effect = effect.or(reindexed.as_ref().map(|_| Effect::Schema));
+        let effect = effect.filter(|_| !self.link.is_read_only() && !self.link.lacks_write_lock());
         let Some(effect) = effect else {
             return step();
         };
@@ -100,8 +119,17 @@ impl Connection {
             return step();
         }
         self.enable_row_reports()?;
+        let nothing_yet = |index: &ShadowIndex| {
+            let names = ["", &index.definition.name, &index.definition.table];
+            let is_named = |named: &String| names.iter().any(|name| name.eq_ignore_ascii_case(named));
+            Changed {
+                runs: Vec::new(),
+                is_whole: reindexed.as_ref().is_some_and(is_named),
+            }
+        };
+        let changed = indexes.iter().map(nothing_yet).collect();
         self.undoing("orion_shadow_index", || {
-            self.step_and_update(&indexes, effect, step)
+            self.step_and_update(&indexes, changed, effect, step)
         })
     }
 
@@ -130,6 +158,7 @@ impl Connection {
     fn step_and_update<T>(
         &self,
         indexes: &[ShadowIndex],
+        mut changed: Vec<Changed>,
         effect: Effect,
         step: impl FnOnce() -> Stepped<T>,
     ) -> std::result::Result<Stepped<T>, Undo> {
@@ -144,7 +173,6 @@ impl Connection {
                 .transpose()
         };
         let tables_before = own_tables()?;
-        let mut changed = vec![Changed::default(); indexes.len()];
         let mut on_row = |row: &RowChange<'_>| {
             if row.table.starts_with(PREFIX.as_bytes()) {
                 return Err(read_only());
@@ -163,16 +191,17 @@ impl Connection {
         if own_tables()? != tables_before {
             return Err(Some(read_only()));
         }
-        if self.watch.is_inline() && (changes_schema || changed.iter().any(|rows| !rows.0.is_empty())) {
+        if self.watch.is_inline() && (changes_schema || changed.iter().any(|rows| !rows.runs.is_empty())) {
             self.link.set_needs_blocking();
             return Err(Some(failure(ffi::SQLITE_INTERRUPT)));
         }
+        let level = self.link.backend().format_level();
         self.internally(|sqlite| {
             self.counters.hiding(sqlite, || {
                 match changes_schema {
-                    true => follow_schema(sqlite, indexes, changed)?,
+                    true => follow_schema(sqlite, indexes, changed, level)?,
                     false => (changed.into_iter().zip(indexes))
-                        .try_for_each(|(rows, index)| rows.apply(index, sqlite))?,
+                        .try_for_each(|(rows, index)| rows.apply(index, sqlite, level))?,
                 }
                 sqlite.execute_batch("RELEASE orion_shadow_index")
             })
@@ -182,18 +211,23 @@ impl Connection {
 }
 
 /// Drops, updates and builds the indexes after a change of the schema.
-fn follow_schema(sqlite: &rusqlite::Connection, before: &[ShadowIndex], changed: Vec<Changed>) -> Result<()> {
+fn follow_schema(
+    sqlite: &rusqlite::Connection,
+    before: &[ShadowIndex],
+    changed: Vec<Changed>,
+    format_level: u32,
+) -> Result<()> {
     let after = ShadowIndex::all(sqlite)?;
     for (old, rows) in before.iter().zip(changed) {
         match after.iter().find(|new| new.is_like(old)) {
-            Some(new) => rows.apply(new, sqlite)?,
+            Some(new) => rows.apply(new, sqlite, format_level)?,
             None => old.drop_tables(sqlite)?,
         }
     }
     let mut added = after
         .iter()
         .filter(|new| !before.iter().any(|old| old.is_like(new)));
-    added.try_for_each(|index| index.build(sqlite))
+    added.try_for_each(|index| index.build(sqlite, format_level))
 }
 
 /// The definitions of the tables of all shadow indexes, and of their own indexes and triggers.

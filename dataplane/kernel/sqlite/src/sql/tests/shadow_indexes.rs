@@ -1,7 +1,9 @@
 //! Spatial indexes and approximate vector indexes.
 
 use super::fixture::*;
-use crate::sql::{Connection, Kind, Rights, ScriptRunner, Splitter, convert_vector_indexes, dump, open_file};
+use crate::sql::{
+    Connection, Kind, LocalFile, Rights, ScriptRunner, Splitter, convert_vector_indexes, dump, open_file,
+};
 use orion_api::permissions::Permissions;
 use orion_testkit::{seed, tier};
 use rand::RngExt;
@@ -37,7 +39,7 @@ fn indexed() -> Connection {
 }
 
 /// Queries whose results must be equal, in pairs.
-fn comparisons(x: i64) -> [[String; 2]; 6] {
+fn comparisons(x: i64) -> [[String; 2]; 8] {
     let [vector, point] = [VECTOR, POINT].map(|it| it.replace("x %", &format!("{x} %")));
     let by_distance = |origin: &str, rest: &str| {
         format!("SELECT id, st_distance(g, {origin}) d FROM t WHERE d NOT NULL AND owner != 3 {rest}")
@@ -50,6 +52,18 @@ fn comparisons(x: i64) -> [[String; 2]; 6] {
         [
             "SELECT list, size FROM _orion_index_near_lists".to_owned(),
             "SELECT slot >> 40, count(*) FROM _orion_index_near_entries GROUP BY 1".to_owned(),
+        ],
+        [
+            "SELECT block >> 40, sum(length(codes)) / 28 FROM _orion_index_near_blocks GROUP BY 1".to_owned(),
+            "SELECT list, size FROM _orion_index_near_lists".to_owned(),
+        ],
+        [
+            format!(
+                "SELECT id, vector_distance FROM vector_top_k('near', {vector}, 7, NULL, (SELECT json_group_array(id) FROM t WHERE owner = 5))"
+            ),
+            format!(
+                "SELECT id, vector_distance_l2(e, {vector}) FROM t WHERE e NOT NULL AND owner = 5 ORDER BY 2, 1 LIMIT 7"
+            ),
         ],
         [
             format!("SELECT id FROM vector_top_k('near', {vector}, 7, 1000)"),
@@ -91,7 +105,7 @@ fn random_write(rng: &mut SmallRng) -> String {
     );
     let some = format!("id % 12 = {id}");
     let [vector, point] = [VECTOR, POINT].map(|it| it.replace("x %", &format!("(id * {from}) %")));
-    match rng.random_range(0..22) {
+    match rng.random_range(0..23) {
         0..4 => insert("REPLACE", from, count),
         4 => insert("INSERT", from, count),
         5 => insert("INSERT OR FAIL", from, count),
@@ -113,6 +127,7 @@ fn random_write(rng: &mut SmallRng) -> String {
              ALTER TABLE u RENAME f TO e; ALTER TABLE u RENAME TO t"
         ),
         20 => format!("DROP INDEX near; DROP INDEX here; DELETE FROM t WHERE {some}; {INDEXES}"),
+        21 => "REINDEX t".to_owned(),
         _ => "VACUUM".to_owned(),
     }
 }
@@ -183,6 +198,94 @@ fn an_approximate_index_stays_good_while_its_data_drifts() {
     });
     let found: i64 = found.sum();
     assert!(found >= 190, "{found} of the 200 nearest rows");
+}
+
+/// A table of 9,000 vectors without clusters, which are the hardest for an index, and of 20 questions.
+fn scattered(metric: &str) -> Connection {
+    let (_, mut connection) = writer();
+    let terms = (1..=48).map(|axis| format!("sin(value * value * {axis}.37 + {axis}) * (1 + value % 3)"));
+    let vector = format!("vector32(json_array({}))", Vec::from_iter(terms).join(", "));
+    script(
+        &mut connection,
+        &format!(
+            "CREATE TABLE t (id INTEGER PRIMARY KEY, e F32_BLOB(48));
+             INSERT INTO t SELECT value, {vector} FROM generate_series(1, 9000);
+             CREATE TABLE question AS SELECT {vector} AS e FROM generate_series(20001, 20020)"
+        ),
+    );
+    script(
+        &mut connection,
+        &format!("CREATE INDEX near ON t (libsql_vector_idx(e, 'type=ivf', 'metric={metric}'))"),
+    );
+    connection
+}
+
+/// How many of the 200 nearest rows that meet a condition the index finds.
+fn found(connection: &mut Connection, distance: &str, condition: &str) -> usize {
+    let filter = match condition {
+        "1" => "NULL".to_owned(),
+        _ => format!("(SELECT json_group_array(id) FROM t WHERE {condition})"),
+    };
+    let of_question = |number: i32| {
+        let vector = format!("(SELECT e FROM question WHERE rowid = {number})");
+        let exact = format!(
+            "SELECT id FROM t WHERE {condition} ORDER BY vector_distance_{distance}(e, {vector}) LIMIT 10"
+        );
+        let sql = format!(
+            "SELECT count(*) FROM vector_top_k('near', {vector}, 10, NULL, {filter}) WHERE id IN ({exact})"
+        );
+        integer(connection, &sql) as usize
+    };
+    (1..=20).map(of_question).sum()
+}
+
+#[test]
+fn short_codes_find_the_nearest_rows_by_each_metric_and_filter() {
+    for (metric, distance) in [("cosine", "cos"), ("l2", "l2"), ("dot", "dot")] {
+        let mut connection = scattered(metric);
+        for condition in ["1", "id % 3 = 1"] {
+            let found = found(&mut connection, distance, condition);
+            assert!(found >= 190, "{found} of 200 by {metric} with {condition}");
+        }
+        assert_eq!(
+            found(&mut connection, distance, "id % 100 = 1"),
+            200,
+            "a selective filter is exact"
+        );
+        script(&mut connection, "DELETE FROM t WHERE id % 10");
+        assert_eq!(found(&mut connection, distance, "1"), 200, "so is a small table");
+    }
+}
+
+#[test]
+fn an_index_has_blocks_only_from_level_7_on() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let path = folder.path().join("old.db");
+    let mut out = Vec::new();
+    dump(&mut scattered("l2"), &budget(), &mut out).expect("dumps");
+    let file = rusqlite::Connection::open(&path).expect("opens");
+    let runner = ScriptRunner::on(&file).expect("has the functions");
+    let mut splitter = Splitter::default();
+    for statement in str::from_utf8(&out)
+        .expect("is UTF-8")
+        .lines()
+        .flat_map(|line| splitter.line(line))
+    {
+        runner.run(&statement).expect(&statement);
+    }
+    let nearest = |format_level| {
+        LocalFile::Path(&path)
+            .convert_vector_indexes(format_level, || false)
+            .expect("converts");
+        let sql = "SELECT (SELECT count(*) FROM sqlite_schema WHERE name GLOB '*_blocks'), count(*)
+            FROM t, vector_top_k('near', t.e, 1) AS near WHERE t.id % 100 = 0 AND near.id = t.id";
+        open_file(&path)
+            .expect("opens")
+            .query_row(sql, [], |row| <(i64, i64)>::try_from(row))
+            .expect("searches")
+    };
+    assert_eq!(nearest(6), (0, 90));
+    assert_eq!(nearest(7), (1, 90));
 }
 
 #[test]

@@ -90,8 +90,12 @@ fn invalid_indexes_vectors_and_searches_are_refused() {
         ("CREATE INDEX i ON pair (libsql_vector_idx(e))", "needs a rowid"),
         ("CREATE INDEX i ON t (libsql_vector_idx(e), id)", "one key"),
         (
-            "CREATE INDEX i ON t (libsql_vector_idx(e, 'metric=dot'))",
+            "CREATE INDEX i ON t (libsql_vector_idx(e, 'metric=taxi'))",
             "invalid option",
+        ),
+        (
+            "CREATE INDEX i ON t (libsql_vector_idx(e, 'metric=dot'))",
+            "needs 'type=ivf'",
         ),
         (INDEX, "already exists"),
         (

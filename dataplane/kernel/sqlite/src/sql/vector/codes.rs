@@ -1,5 +1,5 @@
-//! The codes of an approximate index: each vector's difference from the centre of its list, in one byte for each
-//! dimension.
+//! The long codes of an approximate index: each vector's difference from the centre of its list, in one byte for
+//! each dimension. Writes move entries by them, and a search reads them where it has to be exact.
 //!
 //! A code is three little-endian `f32` and the bytes: the value of the byte 0, the step to the next byte, and the
 //! most by which the decoded point is away from the true one. That error bounds the true distance to any other
@@ -25,8 +25,7 @@ pub(in crate::sql) struct Space {
 }
 
 impl Space {
-    /// The point whose Euclidean distances order vectors as the metric does. `None` for a vector to which no
-    /// distance is a number.
+    /// The point that stands for a vector. `None` for a vector to which no distance is a number.
     pub(super) fn point(self, vector: &Vector<'_>) -> Option<Vec<f32>> {
         let values = vector.values();
         let length = values.iter().map(|it| it * it).sum::<f64>().sqrt();
@@ -37,6 +36,26 @@ impl Space {
         };
         let is_usable = vector.column_type == self.column_type && scale > 0.0 && length < 1e18;
         is_usable.then(|| values.iter().map(|it| (it / scale) as f32).collect())
+    }
+
+    /// A little more than the score of a vector that has this distance from `point`. Scores order vectors as the
+    /// metric does. A score is the square of the distance between two points, minus the stored one's `bonus`.
+    pub(super) fn score(self, distance: f32, point: &[f32]) -> f32 {
+        match self.metric {
+            Metric::Cosine => 2.0 * (distance + ROUNDING),
+            Metric::L2 => (distance * (1.0 + ROUNDING)).powi(2),
+            Metric::Dot => {
+                squared_length(point) * (1.0 + ROUNDING) + 2.0 * (distance + distance.abs() * ROUNDING)
+            }
+        }
+    }
+
+    /// A longer vector has a larger inner product at the same distance.
+    pub(super) fn bonus(self, point: &[f32]) -> f32 {
+        match self.metric {
+            Metric::Cosine | Metric::L2 => 0.0,
+            Metric::Dot => squared_length(point),
+        }
     }
 }
 
@@ -71,6 +90,10 @@ fn squares<T: Copy>(a: &[f32], b: &[T], difference: impl Fn(f32, T) -> f32) -> f
 /// The square of the distance between two points.
 pub(super) fn squared_distance(a: &[f32], b: &[f32]) -> f32 {
     squares(a, b, |a, b| a - b)
+}
+
+pub(super) fn squared_length(point: &[f32]) -> f32 {
+    squares(point, point, |value, _| value)
 }
 
 pub(super) fn difference(point: &[f32], centre: &[f32]) -> Vec<f32> {

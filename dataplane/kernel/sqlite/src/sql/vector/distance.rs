@@ -14,9 +14,20 @@ pub(in crate::sql) enum Metric {
     Cosine,
     /// The Euclidean distance.
     L2,
+    /// The negative inner product.
+    Dot,
 }
 
 impl Metric {
+    /// The SQL function that computes it.
+    pub(super) fn function(self) -> &'static str {
+        match self {
+            Metric::Cosine => "vector_distance_cos",
+            Metric::L2 => "vector_distance_l2",
+            Metric::Dot => "vector_distance_dot",
+        }
+    }
+
     /// The result has the precision of a 32-bit float, as in libSQL. The cosine distance to a zero vector is
     /// NaN, which SQLite turns into NULL.
     pub(super) fn distance(self, a: &Vector<'_>, b: &Vector<'_>) -> Result<f32, VectorError> {
@@ -24,10 +35,13 @@ impl Metric {
         Ok(match (a.column_type.element, self) {
             (Element::F32, Metric::Cosine) => single::cosine(&a.data, &b.data),
             (Element::F32, Metric::L2) => single::l2(&a.data, &b.data),
+            (Element::F32, Metric::Dot) => -single::dot(&a.data, &b.data),
+            (Element::F64, Metric::Dot) => -double::dot(&a.data, &b.data),
             (Element::F64, Metric::Cosine) => double::cosine(&a.data, &b.data),
             (Element::F64, Metric::L2) => double::l2(&a.data, &b.data),
             (Element::Bit, Metric::Cosine) => hamming(&a.data, &b.data) as f32,
             (Element::Bit, Metric::L2) => return Err(VectorError::NoEuclideanDistance),
+            (Element::Bit, Metric::Dot) => return Err(VectorError::NoInnerProduct),
             (Element::F8 | Element::F16 | Element::BF16, _) => {
                 self.distance(&a.converted(Element::F32), &b.converted(Element::F32))?
             }
@@ -76,6 +90,17 @@ macro_rules! kernels {
                     (ab, aa, bb) = (ab + a * b, aa + a * a, bb + b * b);
                 }
                 (1.0 - f64::from(ab) / f64::from(aa * bb).sqrt()) as f32
+            }
+
+            pub(super) fn dot(a: &[u8], b: &[u8]) -> f32 {
+                let (a_blocks, a_rest) = split(a);
+                let (b_blocks, b_rest) = split(b);
+                let sum = total(
+                    a_blocks
+                        .zip(b_blocks)
+                        .fold(<$simd>::ZERO, |sum, (a, b)| sum + a * b),
+                );
+                f64::from(a_rest.zip(b_rest).fold(sum, |sum, (a, b)| sum + a * b)) as f32
             }
 
             pub(super) fn l2(a: &[u8], b: &[u8]) -> f32 {

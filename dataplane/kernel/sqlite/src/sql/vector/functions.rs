@@ -7,7 +7,7 @@ use super::index::COLUMN_OPTION;
 use crate::vfs::{Answer, Answers, Argument, Buffer, Call, Failure, Function, Held, Reads};
 use std::ffi::{CStr, c_int};
 
-pub(in crate::sql) static FUNCTIONS: [Function; 11] = [
+pub(in crate::sql) static FUNCTIONS: [Function; 12] = [
     function(c"vector", 1, |call| convert(call, Element::F32)),
     function(c"vector32", 1, |call| convert(call, Element::F32)),
     function(c"vector64", 1, |call| convert(call, Element::F64)),
@@ -18,6 +18,7 @@ pub(in crate::sql) static FUNCTIONS: [Function; 11] = [
     function(c"vector_extract", 1, extract),
     function(c"vector_distance_cos", 2, |call| distance(call, Metric::Cosine)),
     function(c"vector_distance_l2", 2, |call| distance(call, Metric::L2)),
+    function(c"vector_distance_dot", 2, |call| distance(call, Metric::Dot)),
     function(c"libsql_vector_idx", -1, index_key),
 ];
 

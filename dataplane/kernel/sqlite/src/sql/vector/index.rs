@@ -41,7 +41,7 @@ pub(in crate::sql) struct VectorIndex {
     pub(super) column_type: Option<ColumnType>,
     pub(super) metric: Metric,
     pub(in crate::sql) is_approximate: bool,
-    /// How many lists a search reads, unless that follows from their number.
+    /// How many lists a search reads, unless it decides that itself.
     pub(super) probes: Option<usize>,
 }
 
@@ -66,12 +66,15 @@ impl VectorIndex {
             probes: None,
         };
         options.iter().try_for_each(|option| index.add_option(option))?;
-        match index.probes.is_some() && !index.is_approximate {
-            true => Err(Error::syntax(
-                "the option 'probes' of a vector index needs 'type=ivf'",
-            )),
-            false => Ok(index),
-        }
+        let option = match index.metric {
+            _ if index.is_approximate => return Ok(index),
+            _ if index.probes.is_some() => "probes",
+            Metric::Dot => "metric=dot",
+            Metric::Cosine | Metric::L2 => return Ok(index),
+        };
+        Err(Error::syntax(format!(
+            "the option '{option}' of a vector index needs 'type=ivf'"
+        )))
     }
 
     /// What its lists depend on, if it has any.
@@ -93,10 +96,13 @@ impl VectorIndex {
         match name {
             "metric" if abbreviates("cosine") => self.metric = Metric::Cosine,
             "metric" if abbreviates("l2") => self.metric = Metric::L2,
+            "metric" if value == "dot" => self.metric = Metric::Dot,
             "type" if abbreviates("diskann") => {}
             "type" if value == "ivf" => self.is_approximate = true,
             "probes" if value.parse::<u32>().is_ok_and(|it| it > 0) => self.probes = value.parse().ok(),
             "compress_neighbors" if compressions.into_iter().any(abbreviates) => {}
+            // PostgreSQL's dialect keeps its own declaration here.
+            "pgvector" if !value.contains('\'') => {}
             "alpha" if value.parse::<f64>().is_ok() => {}
             "search_l" | "insert_l" | "max_neighbors" if value.parse::<u32>().is_ok_and(|it| it > 0) => {}
             _ => {
@@ -199,6 +205,25 @@ impl VectorIndex {
             quoted(schema),
             quoted(&self.definition.name)
         ))
+    }
+}
+
+/// How to search a column of a table whose indexes have these definitions: the SQL function for its distances, and
+/// the name of an approximate index that covers all rows.
+pub fn vector_search(definitions: &[String], column: &str) -> (&'static str, Option<String>) {
+    let indexes = definitions
+        .iter()
+        .filter_map(|sql| VectorIndex::parse(sql).ok().flatten());
+    let serves = |index: &VectorIndex| index.is_approximate && index.definition.condition.is_none();
+    match indexes
+        .filter(|index| index.definition.column.eq_ignore_ascii_case(column))
+        .max_by_key(serves)
+    {
+        Some(index) => (
+            index.metric.function(),
+            serves(&index).then_some(index.definition.name),
+        ),
+        None => (Metric::Cosine.function(), None),
     }
 }
 

@@ -19,9 +19,10 @@ impl LocalFile<'_> {
     /// Converts libSQL's vector indexes in place, and builds all shadow indexes again, because another program
     /// may have changed their tables. It leaves any other file as it is. Call it before
     /// [`LocalFile::check`], and only on a disposable copy: a failure can leave the file
-    /// damaged. The work ends early once `is_cancelled`.
+    /// damaged. The work ends early once `is_cancelled`. `format_level` is that of the group that gets the file.
     pub fn convert_vector_indexes(
         self,
+        format_level: u32,
         is_cancelled: impl FnMut() -> bool + Clone + Send + 'static,
     ) -> Result<(), FileError> {
         let found = open_for_check(self, is_cancelled.clone())
@@ -49,7 +50,7 @@ impl LocalFile<'_> {
             index.create(&file)?;
         }
         for index in ShadowIndex::all(&file)? {
-            index.build(&file)?;
+            index.build(&file, format_level)?;
         }
         Ok(file.execute_batch("COMMIT")?)
     }

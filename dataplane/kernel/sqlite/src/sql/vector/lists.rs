@@ -5,9 +5,13 @@
 //! over those entries of its neighbours that are now nearer to it. A list that shrinks too far is dissolved. The
 //! size follows the square root of the number of vectors, and so does the number of lists.
 
+use super::blocks::{BLOCKS, Blocks, CHANGED_MAX};
 use super::codes::{Code, Space, floats, squared_distance, vector_of};
+use super::distance::Metric;
+use crate::sql::error::refusal;
 use crate::sql::shadow_index::{ShadowIndex, Store, damaged, run};
 use crate::vfs::Caller;
+use orion_core::entry::VECTOR_BLOCK_FORMAT;
 use orion_extension::Host;
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, OptionalExtension, Result, Statement, ffi};
@@ -44,6 +48,10 @@ pub(super) fn slots(list: i64) -> RangeInclusive<i64> {
     list << SLOT_BITS..=(list << SLOT_BITS) + ((1 << SLOT_BITS) - 1)
 }
 
+pub(super) fn list_of(slot: i64) -> i64 {
+    slot >> SLOT_BITS
+}
+
 /// The lists of one index while a statement changes them.
 pub(in crate::sql) struct Lists<'c> {
     sqlite: &'c Connection,
@@ -51,6 +59,7 @@ pub(in crate::sql) struct Lists<'c> {
     space: Space,
     table: String,
     lists: Vec<List>,
+    blocks: Option<Blocks<'c>>,
     /// The vectors that the index has, or will have once it is built.
     count: i64,
     expected: i64,
@@ -62,9 +71,21 @@ pub(in crate::sql) struct Lists<'c> {
 
 impl<'c> Lists<'c> {
     /// The suffixes of its tables.
-    pub(in crate::sql) const TABLES: [&'static str; 2] = [LISTS, ENTRIES];
+    pub(in crate::sql) const TABLES: [&'static str; 3] = [LISTS, ENTRIES, BLOCKS];
 
-    pub(in crate::sql) fn create_tables(sqlite: &Connection, index: &ShadowIndex) -> Result<()> {
+    pub(in crate::sql) fn create_tables(
+        sqlite: &Connection,
+        index: &ShadowIndex,
+        space: Space,
+        format_level: u32,
+    ) -> Result<()> {
+        if format_level >= VECTOR_BLOCK_FORMAT {
+            Blocks::create_table(sqlite, index)?;
+        } else if space.metric == Metric::Dot {
+            return Err(refusal(format!(
+                "'metric=dot' needs format level {VECTOR_BLOCK_FORMAT}; upgrade all members of the group and finalize the upgrade"
+            )));
+        }
         sqlite.execute_batch(&format!(
             "CREATE TABLE {} (list INTEGER PRIMARY KEY, size INTEGER NOT NULL, next INTEGER NOT NULL, \
                 patience INTEGER NOT NULL, centre BLOB NOT NULL);
@@ -90,6 +111,7 @@ impl<'c> Lists<'c> {
             space,
             table,
             lists: Vec::new(),
+            blocks: Blocks::open(sqlite, index, space)?,
             count: 0,
             expected,
             find: sqlite.prepare(&format!("SELECT slot FROM {entries} WHERE id = ?"))?,
@@ -99,8 +121,8 @@ impl<'c> Lists<'c> {
             insert: sqlite.prepare(&format!("INSERT INTO {entries} VALUES (?, ?, ?)"))?,
             delete: sqlite.prepare(&format!("DELETE FROM {entries} WHERE slot = ?"))?,
         };
-        // The entries that a split has in memory.
-        lists.hold(2 * SAMPLE as usize)?;
+        // The entries that a split has in memory, and the changed blocks.
+        lists.hold(2 * SAMPLE as usize + CHANGED_MAX * 1024 / lists.dimensions().max(16))?;
         let mut rows = stored.raw_query();
         while let Some(row) = rows.next()? {
             let centre = Vec::from_iter(floats(row.get_ref(4)?.as_blob()?));
@@ -190,15 +212,21 @@ impl<'c> Lists<'c> {
         let list = &mut self.lists[position];
         let slot = slots(list.number).start() + list.next;
         (list.size, list.next, list.is_changed) = (list.size + 1, list.next + 1, true);
+        if let Some(blocks) = &mut self.blocks {
+            blocks.add(slot, id, point, &list.centre)?;
+        }
         run(
             &mut self.insert,
             (slot, id, Code::encode(point, error, &list.centre)),
         )
     }
 
-    fn remove_entry(&mut self, slot: i64) -> Result<&mut List> {
+    fn remove_entry(&mut self, slot: i64, id: i64) -> Result<&mut List> {
         run(&mut self.delete, [slot])?;
-        let position = self.position(slot >> SLOT_BITS)?;
+        if let Some(blocks) = &mut self.blocks {
+            blocks.remove(slot, id)?;
+        }
+        let position = self.position(list_of(slot))?;
         let list = &mut self.lists[position];
         (list.size, list.is_changed) = (list.size - 1, true);
         Ok(list)
@@ -228,7 +256,7 @@ impl<'c> Lists<'c> {
             for entry in entries {
                 let nearest = self.nearest(&entry.point, choices)?;
                 if nearest != position {
-                    self.remove_entry(entry.slot)?;
+                    self.remove_entry(entry.slot, entry.id)?;
                     self.add_entry(nearest, entry.id, &entry.point, entry.error)?;
                 }
             }
@@ -297,7 +325,7 @@ impl Store for Lists<'_> {
 
     fn remove(&mut self, id: i64) -> Result<()> {
         if let Some(slot) = self.find.query_row([id], |row| row.get(0)).optional()? {
-            self.remove_entry(slot)?.has_shrunk = true;
+            self.remove_entry(slot, id)?.has_shrunk = true;
             self.count -= 1;
         }
         Ok(())
@@ -311,6 +339,14 @@ impl Store for Lists<'_> {
                 self.dissolve(position)?;
             }
         }
+        // Slots are not used again, so a list whose rows come and go gets blocks that are nearly empty.
+        let is_thin = |list: &&List| list.has_shrunk && list.next > 4 * list.size + 256;
+        if let Some(thin) = self.lists.iter().find(is_thin).cloned() {
+            let copy = self.add_list(thin.centre)?;
+            self.move_entries(self.position(thin.number)?, &[copy])?;
+            self.dissolve(self.position(thin.number)?)?;
+        }
+        self.blocks.as_mut().map_or(Ok(()), Blocks::flush)?;
         let mut store = self
             .sqlite
             .prepare(&format!("REPLACE INTO {} VALUES (?, ?, ?, ?, ?)", self.table))?;

@@ -2,9 +2,11 @@
 //!
 //! A vector is a blob in libSQL's `format`, or a `text` such as `[1, 2]`. The SQL `functions` convert between
 //! them and compute a `distance`. An exact `index` stores no vectors, and `top_k` answers by a scan of the
-//! table. An approximate one keeps `codes` of them in `lists`, of which a search reads the `nearest`.
-//! `libsql_file` converts the indexes of a file that libSQL made.
+//! table. An approximate one keeps `codes` of them in `lists`, and their `bits` in `blocks`. A search reads the
+//! `nearest` lists. `libsql_file` converts the indexes of a file that libSQL made.
 
+mod bits;
+mod blocks;
 mod codes;
 mod distance;
 mod format;
@@ -21,8 +23,10 @@ pub(super) use codes::Space;
 pub(super) use format::{Element, Vector};
 pub(super) use functions::FUNCTIONS;
 pub(super) use index::VectorIndex;
+pub use index::vector_search;
 pub(super) use lists::Lists;
 pub(super) use top_k::TOP_K;
+pub use top_k::{INDEXED_SEARCHES, SCANS};
 
 use crate::vfs::Failure;
 use format::{ColumnType, DIMENSIONS_MAX};
@@ -42,6 +46,8 @@ pub(super) enum VectorError {
     Mismatch { expected: ColumnType, got: ColumnType },
     #[error("the L2 distance is not supported for 1-bit vectors")]
     NoEuclideanDistance,
+    #[error("the inner product is not supported for 1-bit vectors")]
+    NoInnerProduct,
 }
 
 impl From<VectorError> for Failure {
