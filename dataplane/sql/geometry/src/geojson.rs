@@ -1,14 +1,18 @@
 //! The geometry objects of GeoJSON (RFC 7946).
 
-use crate::shape::{self, DEPTH_MAX, Kind, Shape, WGS84};
+use crate::shape::{self, Altitudes, DEPTH_MAX, Kind, Shape, WGS84};
 use crate::wkt::number;
 use crate::{Error, Result, refused};
 use geo::{Coord, Geometry, LineString, Point};
 use serde_json::value::RawValue;
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 /// LIMIT: the length of a GeoJSON text. Its lists take several times as much memory.
 const BYTES_MAX: usize = 16 << 20;
+
+/// The altitude of each position so far, if it has one.
+type Heights = RefCell<Vec<Option<f64>>>;
 
 type Object<'a> = BTreeMap<String, &'a RawValue>;
 
@@ -25,7 +29,14 @@ impl Shape {
             Some(crs) => srid_of(crs).ok_or_else(|| invalid("its crs must have a name such as EPSG:3857"))?,
             None => WGS84,
         };
-        Shape::new(read(&object, 0)?, srid)
+        let heights = Heights::default();
+        let shape = Shape::new(read(&object, 0, &heights)?, srid)?;
+        let heights = heights.into_inner();
+        // Like PostGIS, this takes a missing altitude for 0 if others have one.
+        match heights.iter().any(Option::is_some) {
+            true => shape.with_altitudes(heights.into_iter().map(Option::unwrap_or_default).collect()),
+            false => Ok(shape),
+        }
     }
 
     /// A geometry object with at most `places` decimal places.
@@ -34,7 +45,7 @@ impl Shape {
             0 | WGS84 => String::new(),
             srid => format!(r#""crs":{{"type":"name","properties":{{"name":"EPSG:{srid}"}}}},"#),
         };
-        write(&self.geometry, &crs, places)
+        write(&self.geometry, &crs, places, &self.next_altitude())
     }
 }
 
@@ -52,7 +63,7 @@ fn srid_of(crs: &RawValue) -> Option<i32> {
     }
 }
 
-fn read(object: &Object<'_>, depth: usize) -> Result<Geometry> {
+fn read(object: &Object<'_>, depth: usize, heights: &Heights) -> Result<Geometry> {
     let field = |name: &str| {
         object
             .get(name)
@@ -62,10 +73,16 @@ fn read(object: &Object<'_>, depth: usize) -> Result<Geometry> {
     match Kind::named(&name) {
         Some(Kind::GeometryCollection) if depth == DEPTH_MAX => Err(shape::too_deep()),
         Some(kind @ Kind::GeometryCollection) => {
-            let member = |it: &RawValue| read(&serde_json::from_str(it.get()).map_err(invalid)?, depth + 1);
+            let member = |it: &RawValue| {
+                read(
+                    &serde_json::from_str(it.get()).map_err(invalid)?,
+                    depth + 1,
+                    heights,
+                )
+            };
             Ok(kind.collect(list(field("geometries")?, member)?))
         }
-        Some(kind) => coordinates(kind, field("coordinates")?),
+        Some(kind) => coordinates(kind, field("coordinates")?, heights),
         None if name.starts_with("Feature") => {
             Err(invalid("pass the \"geometry\" of a feature, not the feature"))
         }
@@ -78,32 +95,36 @@ fn list<T>(json: &RawValue, item: impl Fn(&RawValue) -> Result<T>) -> Result<Vec
     items.into_iter().map(item).collect()
 }
 
-fn position(json: &RawValue) -> Result<Option<Coord>> {
+fn position(json: &RawValue, heights: &Heights) -> Result<Option<Coord>> {
     match serde_json::from_str::<Vec<f64>>(json.get()).map_err(invalid)?[..] {
         [] => Ok(None),
         [_] => Err(invalid("a position needs two numbers")),
-        [x, y] => shape::vertex(x, y).map(Some),
+        [x, y, ref rest @ ..] if rest.len() < 2 => {
+            heights.borrow_mut().push(rest.first().copied());
+            shape::vertex(x, y).map(Some)
+        }
         _ => Err(shape::too_many_dimensions()),
     }
 }
 
-fn coordinates(kind: Kind, json: &RawValue) -> Result<Geometry> {
-    let vertex = |json: &RawValue| position(json)?.ok_or_else(|| invalid("a position needs two numbers"));
+fn coordinates(kind: Kind, json: &RawValue, heights: &Heights) -> Result<Geometry> {
+    let vertex =
+        |json: &RawValue| position(json, heights)?.ok_or_else(|| invalid("a position needs two numbers"));
     match (kind, kind.member()) {
-        (_, Some(member)) => Ok(kind.collect(list(json, |it| coordinates(member, it))?)),
+        (_, Some(member)) => Ok(kind.collect(list(json, |it| coordinates(member, it, heights))?)),
         (Kind::LineString, _) => shape::line(list(json, vertex)?),
         (Kind::Polygon, _) => shape::polygon(list(json, |ring| list(ring, vertex))?),
-        _ => Ok(position(json)?.map_or_else(|| kind.empty(), |it| Point(it).into())),
+        _ => Ok(position(json, heights)?.map_or_else(|| kind.empty(), |it| Point(it).into())),
     }
 }
 
-fn write(geometry: &Geometry, crs: &str, places: usize) -> String {
+fn write(geometry: &Geometry, crs: &str, places: usize, altitude: Altitudes<'_>) -> String {
     let content = match geometry {
         Geometry::GeometryCollection(members) => {
-            let members = members.iter().map(|member| write(member, "", places));
+            let members = members.iter().map(|member| write(member, "", places, altitude));
             format!(r#""geometries":{}"#, array(members.collect()))
         }
-        _ => format!(r#""coordinates":{}"#, nested(geometry, places)),
+        _ => format!(r#""coordinates":{}"#, nested(geometry, places, altitude)),
     };
     format!(r#"{{"type":"{}",{crs}{content}}}"#, Kind::of(geometry).name())
 }
@@ -112,8 +133,16 @@ fn array(items: Vec<String>) -> String {
     format!("[{}]", items.join(","))
 }
 
-fn nested(geometry: &Geometry, places: usize) -> String {
-    let vertex = |it: &Coord| array(vec![number(it.x, places), number(it.y, places)]);
+fn nested(geometry: &Geometry, places: usize, altitude: Altitudes<'_>) -> String {
+    let vertex = |vertex: &Coord| {
+        array(
+            [vertex.x, vertex.y]
+                .into_iter()
+                .chain(altitude())
+                .map(|value| number(value, places))
+                .collect(),
+        )
+    };
     let line = |line: &LineString| array(line.coords().map(vertex).collect());
     match geometry {
         _ if shape::is_empty(geometry) => array(Vec::new()),
@@ -123,7 +152,7 @@ fn nested(geometry: &Geometry, places: usize) -> String {
         _ => array(
             shape::members(geometry)
                 .iter()
-                .map(|it| nested(it, places))
+                .map(|it| nested(it, places, altitude))
                 .collect(),
         ),
     }

@@ -1,4 +1,4 @@
-//! Geometries in two dimensions, with the formats and the operations of PostGIS.
+//! Geometries in two dimensions, which may carry altitudes, with the formats and the operations of PostGIS.
 //!
 //! A [`Shape`] is read from and written to WKB, WKT and GeoJSON. The crate `geo` computes relations, areas,
 //! buffers and the overlay of polygons. Its algorithms cannot be interrupted, so `segments` first checks that

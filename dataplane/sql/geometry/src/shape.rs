@@ -2,8 +2,8 @@
 
 use crate::{Result, refused};
 use geo::{
-    BoundingRect, Coord, CoordsIter, Geometry, GeometryCollection, LineString, MultiLineString, MultiPoint,
-    MultiPolygon, Point, Polygon,
+    BoundingRect, Coord, CoordsIter, Geometry, GeometryCollection, LineString, MapCoordsInPlace,
+    MultiLineString, MultiPoint, MultiPolygon, Point, Polygon,
 };
 
 /// Longitude and latitude on WGS 84.
@@ -26,7 +26,12 @@ pub struct Shape {
     pub(crate) geometry: Geometry,
     pub(crate) srid: i32,
     pub(crate) space: Space,
+    /// One for each vertex, or none. Only the formats use them.
+    pub(crate) altitudes: Vec<f64>,
 }
+
+/// See [`Shape::next_altitude`].
+pub(crate) type Altitudes<'a> = &'a dyn Fn() -> Option<f64>;
 
 /// How the edges of a shape run, and how it is measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -127,6 +132,7 @@ impl Shape {
             geometry,
             srid: 0,
             space: Space::Plane,
+            altitudes: Vec::new(),
         };
         shape.with_srid(srid.into())
     }
@@ -151,6 +157,41 @@ impl Shape {
             geometry: geometry.into(),
             srid: self.srid,
             space: self.space,
+            altitudes: Vec::new(),
+        }
+    }
+
+    /// Gives its vertices these altitudes, if there are any.
+    pub fn with_altitudes(self, altitudes: Vec<f64>) -> Result<Shape> {
+        if !altitudes.is_empty() && altitudes.len() != self.vertices() {
+            return Err(refused(
+                "either all points of a geometry have an altitude, or none has",
+            ));
+        }
+        altitudes
+            .iter()
+            .try_for_each(|altitude| vertex(*altitude, 0.0).map(drop))?;
+        Ok(Shape { altitudes, ..self })
+    }
+
+    /// The altitude of each vertex. A flat shape has none.
+    pub fn altitudes(&self) -> &[f64] {
+        &self.altitudes
+    }
+
+    /// Returns the altitudes one by one, for a format that visits the vertices in their order.
+    pub(crate) fn next_altitude(&self) -> impl Fn() -> Option<f64> {
+        let place = std::cell::Cell::new(0);
+        move || self.altitudes.get(place.replace(place.get() + 1)).copied()
+    }
+
+    /// Exchanges the first two coordinates.
+    pub fn flipped(mut self) -> Shape {
+        self.geometry
+            .map_coords_in_place(|Coord { x, y }| Coord { x: y, y: x });
+        Shape {
+            space: Space::Plane,
+            ..self
         }
     }
 
@@ -400,5 +441,5 @@ pub(crate) fn too_deep() -> crate::Error {
 }
 
 pub(crate) fn too_many_dimensions() -> crate::Error {
-    refused("only two dimensions are supported, and this geometry has Z or M coordinates")
+    refused("a point can have two coordinates and an altitude, but no measure (M)")
 }

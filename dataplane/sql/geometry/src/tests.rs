@@ -35,8 +35,9 @@ fn malformed_texts_are_refused_with_their_cause() {
         ("POINT(1)", "expected a number"),
         ("POINT(1 2", "expected ')'"),
         ("POINT(1 2) x", "expected the end"),
-        ("POINT(1 2 3)", "two dimensions"),
-        ("POINT Z (1 2 3)", "two dimensions"),
+        ("POINT(1 2 3 4)", "no measure"),
+        ("POINT M (1 2 3)", "no measure"),
+        ("LINESTRING(1 2 3,4 5)", "all points"),
         ("POINT(nan 1)", "must be a number"),
         ("CIRCLE(1 2)", "a type such as POINT"),
         ("LINESTRING(1 2)", "two points"),
@@ -44,7 +45,7 @@ fn malformed_texts_are_refused_with_their_cause() {
         (&nested, "nested at most"),
         ("0102000000FFFFFFFF", "ends too early"),
         (r#"{"type":"Feature"}"#, "not the feature"),
-        (r#"{"type":"Point","coordinates":[1,2,3]}"#, "two dimensions"),
+        (r#"{"type":"Point","coordinates":[1,2,3,4]}"#, "no measure"),
         (r#"{"type":"Point","coordinates":"é"}"#, "invalid GeoJSON"),
     ] {
         let error = Shape::from_text(text).expect_err(text).to_string();

@@ -2,12 +2,13 @@
 //! holes cut apart.
 
 use crate::overlay::key;
-use crate::segments::Segments;
+use crate::segments::{self, Segments};
 use crate::shape::{self, Kind, Shape};
 use crate::{Limits, Result};
+use geo::bool_ops::FillRule;
 use geo::coordinate_position::{CoordPos, coord_pos_relative_to_ring};
 use geo::line_intersection::{LineIntersection, line_intersection};
-use geo::{Geometry, Line, LineString, Polygon};
+use geo::{BooleanOps, Geometry, Line, LineString, MultiPolygon, OpType, Point, Polygon};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
@@ -42,6 +43,33 @@ impl Shape {
                 Ok(true)
             }
         }
+    }
+
+    /// A valid shape in its place. An area is what lies within an odd number of its rings.
+    pub fn made_valid(&self, limits: &dyn Limits) -> Result<Shape> {
+        Ok(match &self.geometry {
+            _ if self.is_valid(limits)? => self.clone(),
+            Geometry::LineString(line) => self.with(Point(line.0[0])),
+            Geometry::Polygon(_) | Geometry::MultiPolygon(_) => {
+                segments::admit(&[self], limits)?;
+                let areas = MultiPolygon::from_iter(self.parts().polygons.into_iter().cloned());
+                let mut areas =
+                    areas.boolean_op_with_fill_rule(&MultiPolygon::empty(), OpType::Union, FillRule::EvenOdd);
+                match areas.0.len() {
+                    0 | 1 if self.kind() == Kind::Polygon => {
+                        self.with(areas.0.pop().unwrap_or_else(Polygon::empty))
+                    }
+                    _ => self.with(areas),
+                }
+            }
+            _ => {
+                let members = self
+                    .members()
+                    .into_iter()
+                    .map(|member| Ok(member.made_valid(limits)?.geometry));
+                self.with(Kind::GeometryCollection.collect(members.collect::<Result<_>>()?))
+            }
+        })
     }
 }
 

@@ -1,6 +1,6 @@
 //! Well-known text (WKT), with PostGIS's prefix `SRID=4326;`.
 
-use crate::shape::{self, DEPTH_MAX, Kind, Shape, VERTICES_MAX};
+use crate::shape::{self, Altitudes, DEPTH_MAX, Kind, Shape, VERTICES_MAX};
 use crate::{Error, Result, refused};
 use geo::{Coord, Geometry, LineString, Point};
 
@@ -11,6 +11,7 @@ impl Shape {
             text,
             at: 0,
             items: 0,
+            altitudes: Vec::new(),
         };
         let mut srid = 0;
         if reader.take("SRID") {
@@ -20,7 +21,7 @@ impl Shape {
         }
         let geometry = reader.geometry(0)?;
         match reader.rest().is_empty() {
-            true => Shape::new(geometry, srid),
+            true => Shape::new(geometry, srid)?.with_altitudes(reader.altitudes),
             false => Err(reader.expected("the end")),
         }
     }
@@ -32,17 +33,27 @@ impl Shape {
             Style {
                 places,
                 is_extended: false,
+                has_z: !self.altitudes.is_empty(),
+                altitude: &self.next_altitude(),
             },
         )
     }
 
-    /// The same with the SRID.
+    /// The text of PostGIS's type `box2d` for an [extent](Shape::extent).
+    pub fn box_text(extent: [f64; 4]) -> String {
+        let [x_min, y_min, x_max, y_max] = extent.map(|value| number(value, 15));
+        format!("BOX({x_min} {y_min},{x_max} {y_max})")
+    }
+
+    /// WKT with the SRID.
     pub fn to_ewkt(&self, places: usize) -> String {
         let text = tagged(
             &self.geometry,
             Style {
                 places,
                 is_extended: true,
+                has_z: false,
+                altitude: &self.next_altitude(),
             },
         );
         match self.srid {
@@ -57,6 +68,7 @@ struct Reader<'a> {
     at: usize,
     /// The vertices, rings and members so far.
     items: usize,
+    altitudes: Vec<f64>,
 }
 
 impl<'a> Reader<'a> {
@@ -99,10 +111,14 @@ impl<'a> Reader<'a> {
     fn vertex(&mut self) -> Result<Coord> {
         let mut number = || self.word().parse().map_err(|_| self.expected("a number"));
         let vertex = shape::vertex(number()?, number()?)?;
+        let third = self.word();
+        if !third.is_empty() {
+            let altitude = third.parse().map_err(|_| self.expected("',' or ')'"))?;
+            self.altitudes.push(altitude);
+        }
         match self.word() {
             "" => Ok(vertex),
-            third if third.parse::<f64>().is_ok() => Err(shape::too_many_dimensions()),
-            _ => Err(self.expected("',' or ')'")),
+            _ => Err(shape::too_many_dimensions()),
         }
     }
 
@@ -121,9 +137,16 @@ impl<'a> Reader<'a> {
 
     fn geometry(&mut self, depth: usize) -> Result<Geometry> {
         let name = self.word();
+        if name.eq_ignore_ascii_case("BOX") {
+            return match self.list(Reader::vertex)?[..] {
+                [low, high] => Ok(Shape::rectangle([low.x, low.y, high.x, high.y])?.geometry),
+                _ => Err(self.expected("two corners")),
+            };
+        }
         let kind = Kind::named(name.trim_end_matches(['Z', 'M', 'z', 'm']));
         let kind = kind.ok_or_else(|| self.expected("a type such as POINT"))?;
-        match name.len() > kind.name().len() || self.take("Z") || self.take("M") {
+        self.take("Z");
+        match name[kind.name().len()..].contains(['M', 'm']) || self.take("M") {
             true => Err(shape::too_many_dimensions()),
             false => self.body(kind, depth),
         }
@@ -157,23 +180,30 @@ impl<'a> Reader<'a> {
 }
 
 #[derive(Clone, Copy)]
-struct Style {
+struct Style<'a> {
     places: usize,
     /// PostGIS's own form has no parentheses around the members of a MULTIPOINT.
     is_extended: bool,
+    /// Whether the name of each type has a Z after it.
+    has_z: bool,
+    altitude: Altitudes<'a>,
 }
 
-fn tagged(geometry: &Geometry, style: Style) -> String {
+fn tagged(geometry: &Geometry, style: Style<'_>) -> String {
     let name = Kind::of(geometry).name().to_ascii_uppercase();
     match shape::is_empty(geometry) {
         true => name + " EMPTY",
+        false if style.has_z => name + " Z " + &body(geometry, style),
         false => name + &body(geometry, style),
     }
 }
 
-fn body(geometry: &Geometry, style: Style) -> String {
+fn body(geometry: &Geometry, style: Style<'_>) -> String {
     let list = |items: Vec<String>| format!("({})", items.join(","));
-    let vertex = |it: &Coord| format!("{} {}", number(it.x, style.places), number(it.y, style.places));
+    let vertex = |vertex: &Coord| {
+        let values = [vertex.x, vertex.y].into_iter().chain((style.altitude)());
+        Vec::from_iter(values.map(|value| number(value, style.places))).join(" ")
+    };
     let line = |line: &LineString| list(line.coords().map(vertex).collect());
     match geometry {
         Geometry::Point(point) => list(vec![vertex(&point.0)]),

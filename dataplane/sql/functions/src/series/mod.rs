@@ -4,13 +4,14 @@ mod buckets;
 mod gaps;
 mod moments;
 mod ordered;
+mod spelling;
 
 pub(crate) use buckets::BUCKETS;
 
 use crate::{Body, Call, Frame, Function, Result};
 use moments::Moments;
 use ordered::{End, Percentile, Series};
-use orion_sql_types::{Base, Local, Zone};
+use orion_sql_types::{Local, Zone};
 use rusqlite::types::{Value, ValueRef};
 
 pub(crate) static FUNCTIONS: &[Function] = &[
@@ -69,7 +70,7 @@ fn parse_time(call: &Call<'_>) -> Result<Value> {
 
 /// Reads the arguments that are times.
 pub(crate) trait TimeArguments {
-    /// A number, or a text in ISO 8601. A text without an offset is in UTC.
+    /// A number, its text, or a text in ISO 8601. A text without an offset is in UTC.
     fn time(&self, place: usize) -> Result<Time>;
     /// A text in ISO 8601. A text without an offset is in `zone`.
     fn timestamp(&self, place: usize, zone: &Zone) -> Result<Local>;
@@ -77,17 +78,27 @@ pub(crate) trait TimeArguments {
 
 impl TimeArguments for Call<'_> {
     fn time(&self, place: usize) -> Result<Time> {
-        match self.raw(place) {
-            ValueRef::Integer(number) => Ok(Time::from(number) * Time::from(SECOND)),
-            ValueRef::Real(number) if number.abs() < 1e19 => Ok(number.trunc() as Time * Time::from(SECOND)
-                + (number.fract() * SECOND as f64).round() as Time),
-            _ => Ok(self.timestamp(place, &Zone::default())?.0.into()),
-        }
+        let of_real = |number: f64| {
+            let millionths = (number.fract() * SECOND as f64).round() as Time;
+            (number.abs() < 1e19).then(|| number.trunc() as Time * Time::from(SECOND) + millionths)
+        };
+        let number = match self.raw(place) {
+            ValueRef::Integer(number) => Some(Time::from(number) * Time::from(SECOND)),
+            ValueRef::Real(number) => of_real(number),
+            // Up to eight digits could be a date.
+            ValueRef::Text(text) if text.iter().take_while(|byte| byte.is_ascii_digit()).count() > 8 => {
+                str::from_utf8(text)
+                    .ok()
+                    .and_then(|text| of_real(text.parse().ok()?))
+            }
+            _ => None,
+        };
+        number.map_or_else(|| Ok(self.timestamp(place, &Zone::default())?.0.into()), Ok)
     }
 
     fn timestamp(&self, place: usize, zone: &Zone) -> Result<Local> {
         let text = self.raw(place).as_str().ok();
-        let time = text.and_then(|text| Local::parse(text, Base::Timestamptz, zone).ok());
+        let time = text.and_then(|text| spelling::parse(text, zone));
         time.ok_or_else(|| self.mismatch(place, "a number or a time such as '2024-03-01 10:00:00'"))
     }
 }
