@@ -66,3 +66,23 @@ def both(postgis, ports, name):
         for connection in (ours, theirs):
             connection.execute("CREATE EXTENSION IF NOT EXISTS postgis")
         yield ours, theirs
+
+
+@pytest.fixture(scope="session")
+def pgvector(tmp_path_factory):
+    with servers.postgres(os.environ["PGVECTOR_PROGRAMS"], tmp_path_factory.mktemp("pgvector")) as port:
+        yield f"postgresql://test@127.0.0.1:{port}"
+
+
+@pytest.fixture
+def with_pgvector(pgvector, ports, name):
+    """The same with pgvector."""
+    with psycopg.connect(f"{pgvector}/postgres", autocommit=True) as admin:
+        admin.execute(f"CREATE DATABASE {name}")
+    with (
+        psycopg.connect(f"postgresql://test@127.0.0.1:{ports['postgres']}/{name}", autocommit=True) as ours,
+        psycopg.connect(f"{pgvector}/{name}", autocommit=True) as theirs,
+    ):
+        for connection in (ours, theirs):
+            connection.execute("CREATE EXTENSION vector")
+        yield ours, theirs

@@ -6,25 +6,12 @@ ORION_BIN=$PWD/target/release/orion tests/functions/run figures.py -s
 import statistics
 import time
 
-import libsql
+import embeddings
 import numpy
 import pytest
 
-ROWS, DIMENSIONS, CLUSTERS, QUERIES = 200_000, 384, 1000, 50
-TABLE = f"CREATE TABLE t (id INTEGER PRIMARY KEY, e F32_BLOB({DIMENSIONS}))"
-INDEX = "CREATE INDEX near ON t (libsql_vector_idx(e, 'type=ivf'))"
-SEARCH = "SELECT id FROM vector_top_k('near', ?, 10)"
-
-
-@pytest.fixture(scope="module")
-def vectors():
-    """Rows and queries. A vector is as far from the centre of its cluster as that centre is from the origin."""
-    draw = numpy.random.default_rng(1)
-    centres = draw.standard_normal((CLUSTERS, DIMENSIONS), numpy.float32)
-    count = ROWS + QUERIES
-    points = centres[draw.integers(CLUSTERS, size=count)] + draw.standard_normal((count, DIMENSIONS), numpy.float32)
-    points /= numpy.linalg.norm(points, axis=1, keepdims=True)
-    return points[:ROWS], points[ROWS:]
+ROWS = 30_000
+SEARCH = "SELECT id FROM t ORDER BY e <=> %s LIMIT 10"
 
 
 def timed(call, *args):
@@ -33,45 +20,43 @@ def timed(call, *args):
     return time.perf_counter() - began, result
 
 
-def searches(search, rows, queries):
+def text(vector):
+    return f"[{','.join(map(str, vector))}]"
+
+
+def searches(connection, rows, ids, queries):
     times, found = [], 0
-    search(queries[0].tobytes())
     for query in queries:
-        seconds, result = timed(search, query.tobytes())
+        seconds, result = timed(lambda sent: connection.execute(SEARCH, [sent]).fetchall(), text(query))
         times.append(seconds)
-        found += len({id for (id,) in result} & set(numpy.argsort(-(rows @ query))[:10]))
-    return f"search {statistics.median(times) * 1000:.1f} ms, recall {found / 10 / len(queries):.3f}"
+        found += len({id for (id,) in result} & set(ids[numpy.argsort(-(rows[ids] @ query))[:10]]))
+    return f"{statistics.median(times) * 1000:.1f} ms, recall {found / 10 / len(queries):.3f}"
 
 
-def size(query):
-    return query("PRAGMA page_count")[0][0] * query("PRAGMA page_size")[0][0] / 2**20
+def insert(connection, rows):
+    for start in range(0, len(rows), 200):
+        connection.execute("INSERT INTO t VALUES " + ", ".join(rows[start : start + 200]))
 
 
-def measure_orion(db, rows, queries):
-    db.script(f"{TABLE}; {INDEX}")
-    seconds, _ = timed(db.insert, "t", [(id, row.tobytes()) for id, row in enumerate(rows)])
-    print(f"\nOrion: {len(rows)} rows, {len(rows) / seconds:.0f} inserts a second, {size(db.rows):.0f} MiB")
-    print(searches(lambda query: db.rows(SEARCH, query), rows, queries))
-
-
-def test_vectors_against_the_exact_index(db, vectors):
-    measure_orion(db, *vectors)
-    db.script("DROP INDEX near; CREATE INDEX near ON t (libsql_vector_idx(e))")
-    print("exact:", searches(lambda query: db.rows(SEARCH, query), *vectors))
-
-
-def test_vectors_against_libsql(db, vectors, tmp_path):
-    (rows, queries), theirs = vectors, libsql.connect(str(tmp_path / "libsql.db"))
-    theirs.executescript(f"{TABLE}; CREATE INDEX near ON t (libsql_vector_idx(e))")
-    began, count = time.monotonic(), 0
-    while time.monotonic() - began < 600 and count < ROWS:
-        theirs.executemany("INSERT INTO t VALUES (?, ?)", [(id, rows[id].tobytes()) for id in range(count, count + 200)])
-        theirs.commit()
-        count += 200
-    rate, mib = count / (time.monotonic() - began), size(lambda sql: theirs.execute(sql).fetchall())
-    print(f"\nlibSQL: {count} rows, {rate:.0f} inserts a second, {mib:.0f} MiB")
-    print(searches(lambda query: theirs.execute(SEARCH, (query,)).fetchall(), rows[:count], queries))
-    measure_orion(db, rows[:count], queries)
+@pytest.mark.parametrize("server_name", ["Orion", "pgvector"])
+def test_vectors_against_pgvector(with_pgvector, db, server_name):
+    rows, *questions = embeddings.load(ROWS)
+    connection = with_pgvector[server_name == "pgvector"]
+    connection.execute("CREATE TABLE t (id int PRIMARY KEY, e vector(384))")
+    connection.execute("CREATE INDEX near ON t USING hnsw (e vector_cosine_ops)")
+    seconds, _ = timed(insert, connection, [f"({id}, '{text(row)}')" for id, row in enumerate(rows)])
+    if server_name == "Orion":
+        ((size,),) = db.rows("SELECT sum(pgsize) FROM dbstat WHERE name GLOB '*near*'")
+    else:
+        ((size,),) = connection.execute("SELECT pg_relation_size('near')").fetchall()
+    print(f"\n{server_name}: {ROWS / seconds:.0f} inserts a second, an index of {size / 2**20:.0f} MiB")
+    for step in [1, 10]:
+        connection.execute(f"DELETE FROM t WHERE id % {step} != 0")
+        connection.execute("VACUUM ANALYZE t")
+        for effort in [40, 100, 200] if server_name == "pgvector" else [40]:
+            connection.execute(f"SET hnsw.ef_search = {effort}")
+            results = (searches(connection, rows, numpy.arange(0, ROWS, step), some) for some in questions)
+            print(f"{ROWS // step} rows, ef_search {effort}: own topic {{}}; other topics {{}}".format(*results))
 
 
 def test_a_radius_against_postgis(both, rng):

@@ -60,3 +60,12 @@ SELECT n FROM sample GROUP BY n WITH ROLLUP;
 SELECT @n := 1;
 -- refused
 SELECT SEC_TO_TIME(100000);
+SELECT ST_AsText(POINT(1, 2.5)), ST_X(POINT(1, 2)), ST_SRID(POINT(1, 2)), ST_GeometryType(ST_GeomFromText('LINESTRING(0 0,1 1)')),
+    HEX(ST_AsBinary(POINT(1, 2))), ST_Distance(POINT(0, 0), POINT(3, 4)), ST_Area(ST_GeomFromText('POLYGON((0 0,2 0,2 2,0 0))'));
+SELECT ST_AsText(ST_GeomFromText('POINT(52.5 13.4)', 4326)), ST_X(ST_GeomFromText('POINT(52.5 13.4)', 4326)),
+    ST_Longitude(ST_GeomFromText('POINT(52.5 13.4)', 4326)), ST_Latitude(ST_SRID(POINT(13.4, 52.5), 4326)),
+    ST_AsText(ST_GeomFromGeoJSON('{"type": "Point", "coordinates": [13.4, 52.5]}')), ST_AsGeoJSON(ST_GeomFromText('POINT(52.5 13.4)', 4326));
+SELECT ROUND(ST_Distance_Sphere(POINT(13.4, 52.5), POINT(2.35, 48.85))),
+    ROUND(ST_Distance(ST_GeomFromText('POINT(52.5 13.4)', 4326), ST_GeomFromText('POINT(48.85 2.35)', 4326)), -2);
+SELECT ST_Contains(ST_GeomFromText('POLYGON((0 0,2 0,2 2,0 0))'), POINT(1.5, 1)), ST_Intersects(POINT(1, 1), POINT(1, 2)),
+    ST_AsText(ST_Centroid(ST_GeomFromText('LINESTRING(0 0,2 2)'))), ST_Length(POINT(1, 1)), ST_AsText(NULL);

@@ -75,3 +75,7 @@ SELECT percentile_cont(0.25) WITHIN GROUP (ORDER BY n), 'ab' LIKE ALL (ARRAY['a%
 SELECT make_interval(secs => 1.5, days => 2), make_interval(1, 2), array_position(ARRAY[1, 2, 1], 1, 2), m FROM regexp_matches('ab', '(a)(b)') m;
 DO $$ DECLARE a int[]; t regclass := 'member'; BEGIN a[1] := 5; a[3] = a[1] + 1; RAISE NOTICE '% % %', a, t, format('%s', t); END $$;
 DROP TABLE member;
+SELECT d, p AS t, p::jsonpath, jsonb_path_match(d::jsonb, p::jsonpath, '{"value": 1, "t": "x"}') FROM
+  unnest(ARRAY['{"a": 1}', '{"a": 2.5}', '{"a": "x"}', '{"a": null}', '{}', '{"a": [0, "x", 1]}', '[{"a": 1}]', '{"a": {"b": true}}', '{"a": [[1]]}']) d,
+  unnest(ARRAY['$.a == $value', '$.a != $value', '$.a >= $t', '$."a" < 1.5', '$.a.b == true', '$.a <> null', '"x" > $.a']) p ORDER BY d, t;
+SELECT jsonb_path_match('{"a": 1}', '$.a == $missing');

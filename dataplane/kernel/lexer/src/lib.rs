@@ -5,6 +5,7 @@
 //! [`first`].
 
 pub mod names;
+pub mod past;
 pub mod postgres;
 
 use std::ops::Range;

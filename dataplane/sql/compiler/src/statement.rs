@@ -27,7 +27,7 @@ const ADVICE: [(&str, &str); 3] = [
 
 /// The other commands of PostgreSQL, by their first word.
 const COMMANDS: &str = "ALTER CHECKPOINT CLUSTER CREATE DISCARD DROP EXECUTE IMPORT LOAD MERGE PREPARE REASSIGN REFRESH \
-    REINDEX RESET SECURITY SET TABLE";
+    RESET SECURITY SET TABLE";
 
 /// Translates one statement. `parameters` has the types that the client has declared.
 pub fn translate(text: &str, schema: &Schema, zone: &Zone, parameters: &[Option<Type>]) -> Result<Plan> {

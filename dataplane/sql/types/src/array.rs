@@ -10,7 +10,7 @@ use std::cmp::Ordering;
 
 /// Whether an element of this type is in its text format, and not in its working form.
 pub fn is_converted(base: Base) -> bool {
-    base.is_float() || base == Base::Bytea || base.is_shape()
+    base.is_float() || base == Base::Bytea || base.is_shape() || base.is_vector()
 }
 
 /// Returns the working form of an array of these elements.

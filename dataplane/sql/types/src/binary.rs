@@ -4,7 +4,8 @@ use crate::network::Address;
 use crate::numeric::Numeric;
 use crate::raw::{self, IntoValue, raw};
 use crate::time::{DAY, Interval, Local, POSTGRES_EPOCH};
-use crate::{Base, Error, Raw, Result, Shape, Type, Value, Zone, array, cast, shapes, state, text};
+use crate::vectors::Vector;
+use crate::{Base, Error, Raw, Result, Shape, Type, Value, Zone, array, bits, cast, shapes, state, text};
 use uuid::Uuid;
 
 /// The first byte of a `jsonb`.
@@ -32,6 +33,10 @@ pub fn input(bytes: &[u8], ty: Type) -> Result<Value> {
         Base::Float8 => f64::from_bits(signed(bytes) as u64).into_value(),
         Base::Bytea => bytes.to_vec().into_value(),
         _ if base.is_shape() => shapes::convert(Raw::Blob(bytes), base),
+        _ if base.is_vector() => Vector::from_binary(bytes, base)
+            .ok_or_else(invalid)??
+            .into_value(base),
+        _ if base.is_bits() => bits::from_binary(bytes).ok_or_else(invalid)?.into_value(),
         Base::Date => Local::new(signed(bytes).checked_mul(DAY).and_then(from_epoch))?.to_value(base),
         Base::Time if !(0..=DAY).contains(&signed(bytes)) => Err(invalid()),
         Base::Time => Local(signed(bytes)).to_value(base),
@@ -51,7 +56,7 @@ pub fn input(bytes: &[u8], ty: Type) -> Result<Value> {
             .text(base)
             .into_value(),
         Base::Tsvector | Base::Tsquery | Base::Regconfig => Err(no_binary_form(ty)),
-        Base::Jsonb => as_text(bytes.strip_prefix(&[JSONB_VERSION]).ok_or_else(invalid)?),
+        Base::Jsonb | Base::Jsonpath => as_text(bytes.strip_prefix(&[JSONB_VERSION]).ok_or_else(invalid)?),
         _ => as_text(bytes),
     }
 }
@@ -154,8 +159,10 @@ pub fn output(value: Raw<'_>, ty: Type, out: &mut Vec<u8>) -> Result<()> {
         Base::Bytea => out.extend(raw::bytes(value)?),
         Base::Inet | Base::Cidr => Address::parse(raw::string(value)?, base)?.to_binary(base, out),
         Base::Tsvector => crate::search::Vector::parse(raw::string(value)?)?.to_binary(out),
-        Base::Tsquery | Base::Regconfig => return Err(no_binary_form(ty)),
+        Base::Tsquery | Base::Jsonpath | Base::Regconfig => return Err(no_binary_form(ty)),
         _ if base.is_shape() => out.extend(shapes::read(value)?.to_ewkb()),
+        _ if base.is_vector() => Vector::read(value, base)?.to_binary(base, out),
+        _ if base.is_bits() => bits::to_binary(&bits::parse(raw::string(value)?)?, out),
         Base::Uuid => out.extend(text::read_uuid(value)?.as_bytes()),
         Base::Char => out.push(raw::bytes(value)?.first().copied().unwrap_or(0)),
         _ => {

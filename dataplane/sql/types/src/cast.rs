@@ -4,7 +4,8 @@ use crate::json::{self, Kind};
 use crate::numeric::{Numeric, Rounding};
 use crate::raw::{self, IntoValue, raw};
 use crate::time::{Interval, Local};
-use crate::{Base, Error, Raw, Result, Shape, Type, Value, Zone, array, shapes, state, text};
+use crate::vectors::{self, bad_data};
+use crate::{Base, Error, Raw, Result, Shape, Type, Value, Zone, array, bits, shapes, state, text};
 
 /// Where a conversion is allowed. Each context also allows those of the ones before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -57,6 +58,18 @@ pub fn context(from: Type, to: Type) -> Option<Context> {
         (Some(Json), Some(Jsonb)) | (Some(Jsonb), Some(Json)) => Assignment,
         (Some(Geometry), Some(Geography | Bytea)) | (Some(Text | Bytea), Some(Geometry)) => Implicit,
         (Some(Geography), Some(Geometry | Bytea)) | (Some(Bytea), Some(Geography)) => Explicit,
+        (Some(from), Some(to)) if from.is_vector() && to.is_vector() => {
+            if from < to {
+                Implicit
+            } else {
+                Assignment
+            }
+        }
+        (None, Some(to)) if to.is_vector() && matches!(from.base, Int4 | Float4 | Float8 | Numeric) => {
+            Assignment
+        }
+        (Some(Vector | Halfvec), None) if to.base == Float4 => Assignment,
+        (Some(Bit), Some(Varbit)) | (Some(Varbit), Some(Bit)) => Implicit,
         (Some(Bool), Some(Int4)) | (Some(Int4), Some(Bool)) => Explicit,
         (Some(Jsonb), Some(to)) if to.is_number() || to == Bool => Explicit,
         _ if is_string(to) => Assignment,
@@ -119,6 +132,23 @@ pub fn convert(value: Raw<'_>, from: Type, to: Type, context: Context, zone: &Zo
             let converted =
                 |element: Result<Value>| convert(raw(&element?), from.element(), to.element(), context, zone);
             array::write(array::read(value, from)?.map(converted), to)
+        }
+        (true, false) if to.base.is_vector() => {
+            let number = |element: Result<Value>| match element? {
+                Value::Null => Err(Error::new(
+                    state::NULL_VALUE_NOT_ALLOWED,
+                    "array must not contain nulls",
+                )),
+                number => Ok(
+                    raw::float(raw(&convert_scalar(raw(&number), from.base, Base::Float8, zone)?))? as f32,
+                ),
+            };
+            let values = array::read(value, from)?.map(number).collect::<Result<_>>()?;
+            fit(vectors::Vector::dense(values).into_value(to.base)?, to, context)
+        }
+        (false, true) if from.base.is_vector() => {
+            let values = vectors::Vector::read(value, from.base)?.values;
+            array::write(values.into_iter().map(|value| f64::from(value).into_value()), to)
         }
         (false, true) => {
             let parsed = text::input(&text::output(value, from, zone)?, to, zone)?;
@@ -195,6 +225,7 @@ fn convert_scalar(value: Raw<'_>, from: Base, to: Base, zone: &Zone) -> Result<V
             .text(Base::Cidr)
             .into_value()
         }
+        _ if from.is_vector() && to.is_vector() => vectors::Vector::read(value, from)?.into_value(to),
         _ if to.is_shape() => shapes::convert(value, to),
         (_, Base::Bytea) if from.is_shape() => shapes::read(value)?.to_ewkb().into_value(),
         (Bpchar, _) if to.is_string() => {
@@ -226,6 +257,14 @@ fn fit(value: Value, ty: Type, context: Context) -> Result<Value> {
             }
             Ok(Value::Text(text))
         }
+        (Value::Text(digits), _) if ty.base.is_bits() => bits::fit(digits, ty, context)?.into_value(),
+        (value, _) if ty.base.is_vector() => match vectors::Vector::read(raw(&value), ty.base)?.dimensions {
+            dimensions if dimensions == ty.modifier as usize => Ok(value),
+            dimensions => Err(bad_data(format_args!(
+                "expected {} dimensions, not {dimensions}",
+                ty.modifier
+            ))),
+        },
         (value, _) if ty.base.is_shape() => shapes::fit(raw(&value), ty),
         (value, _) if ty.base == Base::Numeric => Numeric::read(raw(&value))?.fit(ty)?.into_value(),
         (value, _) if ty.base.is_temporal() => Local::read(raw(&value), ty.base)?

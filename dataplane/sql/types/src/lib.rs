@@ -9,7 +9,7 @@
 //! | `numeric` | exact decimal text with its scale. Columns store an integer or a float instead. |
 //! | dates and times | text, as `2024-03-01 10:00:00.500`. `timestamptz` is in UTC. |
 //! | arrays | a JSON array. Elements that are not integers are strings. |
-//! | `bytea`, `geometry` and `geography` | a blob |
+//! | `bytea`, `geometry`, `geography`, `vector` and `halfvec` | a blob |
 //! | all others | PostgreSQL's text format |
 //!
 //! [`text`] and [`binary`] convert from and to the formats of the wire. [`install`] gives a SQLite connection
@@ -19,10 +19,12 @@
 
 pub mod array;
 pub mod binary;
+mod bits;
 pub mod cast;
 mod error;
 pub mod functions;
 mod json;
+mod json_path;
 pub mod mysql;
 mod network;
 mod numeric;
@@ -34,6 +36,7 @@ mod sqlite;
 pub mod text;
 mod time;
 mod types;
+mod vectors;
 
 pub use error::{Error, Result, state};
 pub use orion_api::Value;

@@ -4,11 +4,16 @@ use crate::raw::{self, IntoValue};
 use crate::{Base, Error, Raw, Result, Type, Value, state};
 use orion_geometry::{Kind, Shape, Space};
 
+/// The bit of a modifier that demands altitudes.
+pub(crate) const HAS_Z: i32 = 2;
+
 /// Reads the arguments of a type, as in `point, 4326`. The encoding is PostGIS's.
 pub(crate) fn modifier(base: Base, arguments: &str) -> Option<i32> {
     let default = if base == Base::Geography { "4326" } else { "0" };
     let (kind, srid) = arguments.split_once(',').unwrap_or((arguments, default));
-    let kind = match kind.trim().trim_matches(['\'', '"']) {
+    let kind = kind.trim().trim_matches(['\'', '"']);
+    let (kind, altitudes) = kind.strip_suffix('z').map_or((kind, 0), |kind| (kind, HAS_Z));
+    let kind = match kind {
         "geometry" => 0,
         name => Kind::named(name)? as i32,
     };
@@ -16,9 +21,9 @@ pub(crate) fn modifier(base: Base, arguments: &str) -> Option<i32> {
         .trim()
         .parse::<i32>()
         .ok()
-        .filter(|it| (-1..=999_999).contains(it))?
-        .max(0);
-    (base == Base::Geometry || srid == 4326).then_some(srid << 8 | kind << 2)
+        .filter(|srid| (-1..=999_999).contains(srid))?;
+    let srid = if srid > 0 { srid } else { default.parse().ok()? };
+    (base == Base::Geometry || srid == 4326).then_some(srid << 8 | kind << 2 | altitudes)
 }
 
 /// The type and the SRID that a modifier demands.
@@ -28,9 +33,10 @@ fn demands(modifier: i32) -> (Option<Kind>, i32) {
 
 pub(crate) fn arguments(modifier: i32) -> String {
     let (kind, srid) = demands(modifier);
+    let z = if modifier & HAS_Z == 0 { "" } else { "Z" };
     match (kind.map_or("Geometry", Kind::name), srid) {
-        (kind, 0) => format!("({kind})"),
-        (kind, srid) => format!("({kind},{srid})"),
+        (kind, 0) => format!("({kind}{z})"),
+        (kind, srid) => format!("({kind}{z},{srid})"),
     }
 }
 
@@ -66,5 +72,13 @@ pub(crate) fn fit(value: Raw<'_>, ty: Type) -> Result<Value> {
         let message = format_args!("a {kind} with the SRID {srid} does not match the type {ty}");
         return Err(Error::new(state::INVALID_PARAMETER_VALUE, message));
     }
-    shape.to_stored().into_value()
+    match (shape.altitudes().is_empty(), ty.modifier & HAS_Z == 0) {
+        (false, true) => Err(Error::invalid_argument(format_args!(
+            "the type {ty} has no altitudes; drop them with ST_Force2D"
+        ))),
+        (true, false) if !shape.is_empty() => Err(Error::invalid_argument(format_args!(
+            "the type {ty} needs altitudes"
+        ))),
+        _ => shape.to_stored().into_value(),
+    }
 }

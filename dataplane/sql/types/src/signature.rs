@@ -5,12 +5,14 @@
 
 use crate::{Base, Type};
 
-const FAMILIES: [(char, &[&str]); 5] = [
+const FAMILIES: [(char, &[&str]); 7] = [
     ('I', &["int2", "int4", "int8"]),
     ('F', &["float4", "float8"]),
     ('S', &["timestamp", "timestamptz"]),
     ('J', &["json", "jsonb"]),
     ('G', &["geometry", "geography"]),
+    ('V', &["vector", "halfvec"]),
+    ('W', &["vector", "halfvec", "sparsevec"]),
 ];
 
 /// The type of a parameter or a result.

@@ -6,7 +6,8 @@ use crate::numeric::Numeric;
 use crate::raw::{self, IntoValue};
 use crate::search;
 use crate::time::{HOUR, Interval, Local, MINUTE, format_offset};
-use crate::{Base, Error, Raw, Result, Type, Value, Zone, array, cast, shapes, state};
+use crate::vectors::Vector;
+use crate::{Base, Error, Raw, Result, Type, Value, Zone, array, bits, cast, shapes, state};
 use std::borrow::Cow;
 use std::fmt::{Display, LowerExp, Write};
 use std::num::{IntErrorKind, ParseIntError};
@@ -44,6 +45,9 @@ pub fn input(text: &str, ty: Type, zone: &Zone) -> Result<Value> {
         Base::Inet | Base::Cidr => Address::parse(text, base)?.text(base).into_value(),
         Base::Tsvector => search::Vector::parse(text)?.to_string().into_value(),
         Base::Tsquery => search::Query::parse(text)?.to_string().into_value(),
+        Base::Jsonpath => crate::json_path::Comparison::parse(text)?
+            .to_string()
+            .into_value(),
         Base::Regconfig => search::Language::named(text)?.name().into_value(),
         _ if base.is_whole() => match integer(text.trim_ascii()) {
             Ok(integer) => cast::integer(Some(integer), base),
@@ -79,6 +83,8 @@ pub fn input(text: &str, ty: Type, zone: &Zone) -> Result<Value> {
         Base::Char => text[..text.len().min(1)].into_value(),
         Base::Bytea => bytes(text).ok_or_else(invalid)?.into_value(),
         _ if base.is_shape() => shapes::convert(Raw::Text(text.as_bytes()), base),
+        _ if base.is_vector() => Vector::parse(text, base)?.into_value(base),
+        _ if base.is_bits() => bits::parse(text)?.into_value(),
         _ if base.is_temporal() => Local::parse(text, base, zone)?.to_value(base),
         Base::Interval => Interval::parse(text)?.into_value(),
         Base::Uuid => uuid(text).ok_or_else(invalid)?.to_string().into_value(),
@@ -103,6 +109,7 @@ pub fn output<'a>(value: Raw<'a>, ty: Type, zone: &Zone) -> Result<Cow<'a, str>>
         (Base::Float8, _) => float(raw::float(value)?, 15).into(),
         (Base::Bytea, _) | (Base::Dynamic, Raw::Blob(_)) => format!("\\x{}", hex(raw::bytes(value)?)).into(),
         _ if base.is_shape() => hex(&shapes::read(value)?.to_ewkb()).to_ascii_uppercase().into(),
+        _ if base.is_vector() => Vector::read(value, base)?.to_text(base).into(),
         (Base::Timestamptz, _) => {
             let utc = Local::read(value, base)?;
             let local = Local::new(Some(zone.to_local(utc).0))?;
@@ -206,7 +213,7 @@ pub fn boolean(text: &str) -> Option<bool> {
 }
 
 /// The shortest text that reads back as the float. From `digits` digits on it has an exponent.
-fn float<F: Display + LowerExp + FromStr + PartialEq>(real: F, digits: i32) -> String {
+pub(crate) fn float<F: Display + LowerExp + FromStr + PartialEq>(real: F, digits: i32) -> String {
     let shortest = format!("{real:e}");
     let Some((mantissa, exponent)) = scientific(&shortest) else {
         return shortest.replace("inf", "Infinity");

@@ -2,6 +2,7 @@
 
 use crate::mysql::{self, Traits};
 use crate::shapes;
+use crate::vectors::{DIMENSIONS_MAX, SPARSE_DIMENSIONS_MAX};
 use std::fmt::{self, Display};
 
 /// A type without its modifier and its array brackets. The order is that of `INFO`.
@@ -43,6 +44,12 @@ pub enum Base {
     Cidr,
     Tsvector,
     Tsquery,
+    Jsonpath,
+    Vector,
+    Halfvec,
+    Sparsevec,
+    Bit,
+    Varbit,
     /// The name of a configuration of the text search.
     Regconfig,
     /// The rowid that `ctid` shows.
@@ -72,6 +79,7 @@ pub enum Category {
     String = b'S',
     Timespan = b'T',
     Other = b'U',
+    Bits = b'V',
     Unknown = b'X',
 }
 
@@ -79,7 +87,7 @@ pub enum Category {
 struct Info(Base, &'static str, &'static str, u32, u32, i16, Category);
 
 #[rustfmt::skip]
-static INFO: [Info; 42] = [
+static INFO: [Info; 48] = [
     Info(Base::Bool, "bool", "boolean", 16, 1000, 1, Category::Boolean),
     Info(Base::Int2, "int2", "smallint", 21, 1005, 2, Category::Numeric),
     Info(Base::Int4, "int4", "integer", 23, 1007, 4, Category::Numeric),
@@ -116,6 +124,12 @@ static INFO: [Info; 42] = [
     Info(Base::Cidr, "cidr", "cidr", 650, 651, -1, Category::Network),
     Info(Base::Tsvector, "tsvector", "tsvector", 3614, 3643, -1, Category::Other),
     Info(Base::Tsquery, "tsquery", "tsquery", 3615, 3645, -1, Category::Other),
+    Info(Base::Jsonpath, "jsonpath", "jsonpath", 4072, 4073, -1, Category::Other),
+    Info(Base::Vector, "vector", "vector", 16_502, 16_503, -1, Category::Other),
+    Info(Base::Halfvec, "halfvec", "halfvec", 16_504, 16_505, -1, Category::Other),
+    Info(Base::Sparsevec, "sparsevec", "sparsevec", 16_506, 16_507, -1, Category::Other),
+    Info(Base::Bit, "\"bit\"", "bit", 1560, 1561, -1, Category::Bits),
+    Info(Base::Varbit, "varbit", "bit varying", 1562, 1563, -1, Category::Bits),
     Info(Base::Regconfig, "regconfig", "regconfig", 3734, 3735, -1, Category::Other),
     Info(Base::Tid, "tid", "tid", 27, 1010, 6, Category::Other),
     Info(Base::Enum, "anyenum", "anyenum", 3500, 0, -1, Category::Enum),
@@ -219,6 +233,16 @@ impl Base {
         matches!(self, Base::Geometry | Base::Geography)
     }
 
+    /// Whether it is one of pgvector's types.
+    pub fn is_vector(self) -> bool {
+        (Base::Vector..=Base::Sparsevec).contains(&self)
+    }
+
+    /// Whether it is a string of bits.
+    pub fn is_bits(self) -> bool {
+        self.info().6 == Category::Bits
+    }
+
     /// Whether its working form is an integer.
     pub fn is_whole(self) -> bool {
         matches!(self, Base::Bool | Base::Tid) || self.is_integer() || self.is_oid()
@@ -288,7 +312,11 @@ impl Type {
         let base = named(&name).or_else(|| named(name.trim_matches('"')))?;
         let modifier = match (base, &arguments[..]) {
             (Base::Bpchar, []) if name != "bpchar" => 1 + HEADER,
+            (Base::Bit, []) if name == "bit" => 1,
             (_, []) => -1,
+            (Base::Bit | Base::Varbit, [length @ 1..=10_485_760]) => *length,
+            (Base::Vector | Base::Halfvec, [dimensions @ 1..=DIMENSIONS_MAX]) => *dimensions,
+            (Base::Sparsevec, [dimensions @ 1..=SPARSE_DIMENSIONS_MAX]) => *dimensions,
             (Base::Enum, [oid]) => *oid,
             (Base::Float8, [1..=24]) if name == "float" => return Some(Base::Float4.ty()),
             (Base::Float8, [25..=53]) if name == "float" => -1,
@@ -317,6 +345,7 @@ impl Type {
     /// Whether definitions before format level 7 could not have it.
     pub fn is_recent(self) -> bool {
         self.base == Base::Citext
+            || (self.base.is_shape() && self.modifier >= 0 && self.modifier & shapes::HAS_Z != 0)
             || self.traits.takes_zero
             || self.fixed().is_some()
             || self.traits.name == Some(crate::mysql::Name::Set)
@@ -510,8 +539,8 @@ mod tests {
         for ty in Type::all().chain(modified) {
             assert_eq!(Type::parse(&ty.to_string()), Some(ty));
             assert_eq!(Type::of_oid(ty.oid()), Some(ty.plain()));
-            // `character` alone means a length of 1.
-            if ty.base != Base::Bpchar || ty.modifier >= 0 {
+            // `character` and `bit` alone mean a length of 1.
+            if !matches!(ty.base, Base::Bpchar | Base::Bit) || ty.modifier >= 0 {
                 assert_eq!(Type::parse(&ty.sql_name()), Some(ty));
             }
         }

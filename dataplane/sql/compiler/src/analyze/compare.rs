@@ -82,6 +82,9 @@ pub(crate) fn sort_term(value: &Typed, order: &OrderByExpr, dialect: Dialect) ->
             "sorting by an enum that is a column of a view",
         ));
     }
+    if value.ty.base.is_vector() {
+        return Err(Error::unsupported("sorting by a vector"));
+    }
     let is_descending = match &order.options.sort {
         Some(OrderBySort::Using(_)) => return Err(Error::unsupported("ORDER BY with USING")),
         sort => matches!(sort, Some(OrderBySort::Desc)),
@@ -183,6 +186,7 @@ impl Analyzer<'_> {
             Base::Enum | Base::Inet | Base::Cidr | Base::Tsvector | Base::Tsquery if is_equality => {
                 Ok((left.sql.clone(), right.sql.clone()))
             }
+            base if base.is_vector() && !is_equality => Err(Error::unsupported("the order of vectors")),
             Base::Enum if !ty.is_array() => Ok((key(left)?, key(right)?)),
             Base::Enum | Base::Tsvector | Base::Tsquery => Err(Error::unsupported(format_args!(
                 "the order of values of type {}",

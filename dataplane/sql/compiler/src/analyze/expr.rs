@@ -75,6 +75,12 @@ impl Analyzer<'_> {
         Ok(self.as_boolean(value, construct)?.sql)
     }
 
+    /// The same for a condition that selects rows, which may then use an index.
+    pub(crate) fn row_condition(&mut self, expr: &Expr, construct: &str) -> Result<Sql> {
+        let condition = self.condition(expr, construct)?;
+        Ok(self.with_spatial_indexes(condition))
+    }
+
     fn call_with(&mut self, name: &str, arguments: &[Option<&Expr>]) -> Result<Typed> {
         let arguments = self.exprs(arguments.iter().flatten().copied())?;
         self.call(name, arguments)
@@ -356,6 +362,9 @@ impl Analyzer<'_> {
                 Ok(unknown(text))
             }
             NationalStringLiteral(text) => Ok(Typed::constant(Value::Text(text.clone()), Base::Bpchar.ty())),
+            SingleQuotedByteStringLiteral(digits) => {
+                self.coerce(unknown(digits), Base::Bit.ty(), Context::Implicit)
+            }
             DollarQuotedString(quoted) => Ok(unknown(&quoted.value)),
             Boolean(value) => Ok(Typed::constant(Value::Integer((*value).into()), Base::Bool.ty())),
             Null => Ok(Typed::constant(Value::Null, Base::Unknown.ty())),
@@ -479,7 +488,7 @@ impl Analyzer<'_> {
         let is_own = |a: &Typed, b: &Typed| {
             matches!(
                 a.ty.base,
-                Base::Jsonb | Base::Bytea | Base::Tsvector | Base::Tsquery
+                Base::Jsonb | Base::Bytea | Base::Tsvector | Base::Tsquery | Base::Vector | Base::Halfvec
             ) && !b.ty.base.is_string()
         };
         let name = match (

@@ -77,7 +77,7 @@ impl Analyzer<'_> {
                 make_nullable(scope, middle, end);
             }
             let condition = match constraint {
-                JoinConstraint::On(expr) => self.hiding(start, |this| this.condition(expr, "JOIN/ON"))?,
+                JoinConstraint::On(expr) => self.hiding(start, |this| this.row_condition(expr, "JOIN/ON"))?,
                 JoinConstraint::Using(names) => {
                     let names: Vec<String> = names.iter().flat_map(parts_of).collect();
                     self.merge(&names, keyword, start.1, middle.1)?
@@ -147,6 +147,24 @@ impl Analyzer<'_> {
                 partitions,
                 ..
             } if with_hints.is_empty() && partitions.is_empty() => (alias, self.table(name)?),
+            // Every dialect has the table functions of `orion-functions`.
+            TableFactor::Table {
+                name,
+                alias,
+                args: Some(call),
+                with_ordinality: false,
+                ..
+            } if !self.rules().has_table_functions
+                && let name = name.to_string().to_ascii_lowercase()
+                && DEFINITIONS
+                    .get(&name)
+                    .is_some_and(|all| all[0].kind == Kind::Table) =>
+            {
+                (
+                    alias,
+                    self.function_rows(&name, plain_arguments(&call.args)?, false, alias)?,
+                )
+            }
             other @ (TableFactor::Table { .. }
             | TableFactor::Function { .. }
             | TableFactor::UNNEST { .. })
@@ -393,6 +411,8 @@ impl Analyzer<'_> {
         let path = &parts_of(written);
         let name = path.last().cloned().unwrap_or_default();
         let entry = self.dialect.catalog_entry(path, self.expansion.is_some());
+        let has_postgis = || self.rules().has_table_functions && self.schema.find(path).is_none();
+        let entry = entry.or_else(|| catalog::of_postgis(path).filter(|_| has_postgis()));
         let shared = self
             .shared
             .iter_mut()

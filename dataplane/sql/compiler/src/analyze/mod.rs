@@ -15,6 +15,7 @@ pub(crate) mod kept;
 pub(crate) mod overload;
 pub(crate) mod query;
 pub(crate) mod scope;
+mod searches;
 pub(crate) mod select;
 mod sources;
 mod subquery;

@@ -49,6 +49,7 @@ pub(crate) static DEFINITIONS: LazyLock<BTreeMap<String, Vec<Definition>>> = Laz
         include_str!("../postgres/functions.txt"),
         include_str!("../postgres/extensions.txt"),
         include_str!("../mysql/analyze/functions.txt"),
+        include_str!("../mysql/analyze/extensions.txt"),
         include_str!("../postgres/catalog/functions.txt"),
     ]
     .concat()

@@ -202,7 +202,7 @@ impl Analyzer<'_> {
             None => &[],
         };
         let mut rows = match &*query.body {
-            SetExpr::Select(select) => self.scoped(|this| this.select(select, order))?,
+            SetExpr::Select(select) => self.scoped(|this| this.select(select, order, Some(query)))?,
             body if order.is_empty() => self.body(body)?,
             body => {
                 let rows = self.body(body)?;
@@ -227,7 +227,7 @@ impl Analyzer<'_> {
 
     fn body(&mut self, body: &SetExpr) -> Result<Rows> {
         match body {
-            SetExpr::Select(select) => self.scoped(|this| this.select(select, &[])),
+            SetExpr::Select(select) => self.scoped(|this| this.select(select, &[], None)),
             SetExpr::Query(query) => self.query(query),
             SetExpr::Values(values) => self.values(values.rows.iter().map(|row| &row.content[..])),
             SetExpr::SetOperation {
@@ -402,8 +402,8 @@ impl Analyzer<'_> {
         })
     }
 
-    /// Returns the clause, and whether it allows one row at most.
-    fn limit(&mut self, query: &Query) -> Result<Option<(Sql, bool)>> {
+    /// Returns the limit, which is negative for all rows, and the offset.
+    fn bounds(&mut self, query: &Query) -> Result<(Option<Sql>, Option<Sql>)> {
         let (limit, offset) = match &query.limit_clause {
             None => (None, None),
             Some(LimitClause::LimitOffset {
@@ -429,6 +429,26 @@ impl Analyzer<'_> {
         let offset = offset
             .map(|offset| self.count(offset, "OFFSET", "0"))
             .transpose()?;
+        Ok((limit, offset))
+    }
+
+    /// How many of its first rows a query with a limit uses. The number is negative for all.
+    pub(crate) fn rows_needed(&mut self, query: &Query) -> Result<Option<Sql>> {
+        Ok(match self.bounds(query)? {
+            (Some(limit), Some(offset)) => Some(sql!(
+                "iif({} < 0, -1, min({}, 1 << 40) + min({}, 1 << 40))",
+                limit,
+                limit,
+                offset
+            )),
+            (limit, _) => limit,
+        }
+        .filter(|count| count.facts().scopes == 0))
+    }
+
+    /// Returns the clause, and whether it allows one row at most.
+    fn limit(&mut self, query: &Query) -> Result<Option<(Sql, bool)>> {
+        let (limit, offset) = self.bounds(query)?;
         let is_single = limit == Some("1".sql());
         Ok((limit.is_some() || offset.is_some()).then(|| {
             let offset = offset

@@ -98,6 +98,8 @@ pub(crate) struct Scope {
     pub named_windows: Vec<(String, WindowSpec)>,
     /// The arrays of the set-returning functions in the result list.
     pub sets: Vec<Sql>,
+    /// The calls that a spatial index or a vector index may serve.
+    pub searches: Vec<super::searches::Search>,
     /// In MySQL's dialect, the text of each item of the result list.
     pub labels: Vec<String>,
     /// In MySQL's dialect, the items so far that have an alias, which subqueries can use.

@@ -12,7 +12,7 @@ use crate::reader::{given_name, name_of, parts_of, unsupported};
 use crate::tree::list;
 use orion_sql_types::{Base, Error, Result, state};
 use sqlparser::ast::{
-    self, Distinct, Expr, GroupByExpr, NamedWindowExpr, OrderByExpr, Select, SelectItem,
+    self, Distinct, Expr, GroupByExpr, NamedWindowExpr, OrderByExpr, OrderBySort, Query, Select, SelectItem,
     SelectItemQualifiedWildcardKind as Qualifier,
 };
 use std::ops::Range;
@@ -69,15 +69,20 @@ fn check_clauses(select: &Select) -> Result<()> {
 }
 
 impl Analyzer<'_> {
-    /// Analyzes a SELECT in the current scope, which must be new.
-    pub(crate) fn select(&mut self, select: &Select, order: &[OrderByExpr]) -> Result<Rows> {
+    /// Analyzes a SELECT in the current scope, which must be new. `limited` has the LIMIT of its rows.
+    pub(crate) fn select(
+        &mut self,
+        select: &Select,
+        order: &[OrderByExpr],
+        limited: Option<&Query>,
+    ) -> Result<Rows> {
         check_clauses(select)?;
         let mut from = self.from(&select.from)?;
         self.dialect.begin_select(self, select);
         let mut filter = select
             .selection
             .as_ref()
-            .map(|it| self.condition(it, "WHERE"))
+            .map(|it| self.row_condition(it, "WHERE"))
             .transpose()?;
         for ast::NamedWindowDefinition(name, window) in &select.named_window {
             let NamedWindowExpr::WindowSpec(window) = window else {
@@ -154,6 +159,21 @@ impl Analyzer<'_> {
                 zipped(&sets),
                 self.sets_alias()
             );
+        }
+
+        let keeps_rows =
+            !is_grouped && self.scope().windows == 0 && matches!(select.distinct, None | Some(Distinct::All));
+        let is_ascending = |term: &OrderByExpr| {
+            matches!(term.options.sort, None | Some(OrderBySort::Asc))
+                && term.options.nulls_first != Some(true)
+        };
+        if let Some(query) = limited.filter(|_| keeps_rows && !self.scope().searches.is_empty())
+            && order.first().is_some_and(is_ascending)
+            && let Some(count) = self.rows_needed(query)?
+            && let Some(nearest) =
+                self.nearest_rows(&sorts[0].sql, sorts.len() > 1, &from, filter.as_ref(), &count)
+        {
+            filter = Some(Sql::joined(" AND ", filter.into_iter().chain([nearest])));
         }
 
         let is_single = sets.is_empty() && (from.is_empty() || (is_grouped && groups.is_empty()));

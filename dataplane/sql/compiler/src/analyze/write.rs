@@ -593,7 +593,7 @@ impl<'a> Analyzer<'a> {
 
     pub(crate) fn filter(&mut self, filter: Option<&Expr>) -> Result<Sql> {
         filter.map_or(Ok(Sql::default()), |filter| {
-            Ok(sql!(" WHERE {}", self.condition(filter, "WHERE")?))
+            Ok(sql!(" WHERE {}", self.row_condition(filter, "WHERE")?))
         })
     }
 

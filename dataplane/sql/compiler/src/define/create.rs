@@ -11,14 +11,16 @@ use crate::reader::{Reader, name_of, parts_of};
 use crate::schema::Options;
 use crate::schema::View;
 use crate::schema::tokens::note;
-use crate::schema::{Index, PUBLIC, Part, Table, no_column};
+use crate::schema::{Index, PUBLIC, Part, SearchKey, Table, no_column};
 use crate::sql::quoted;
 use orion_sql_types::{Base, Error, Result, state};
 use sqlparser::ast::Expr;
 
-/// Each is a B-tree, except a `gist` index on one geometry. The method and the operator class of an index
-/// change no result.
-const METHODS: [&str; 6] = ["btree", "hash", "gin", "gist", "spgist", "brin"];
+/// Each is a B-tree, except a `gist` index on one geometry and those of pgvector. The method and the operator
+/// class of any other index change no result.
+const METHODS: [&str; 8] = [
+    "btree", "hash", "gin", "gist", "spgist", "brin", "hnsw", "ivfflat",
+];
 
 fn name_columns(rows: &mut Rows, names: &[String]) -> Result<()> {
     if names.len() > rows.items.len() || rows.items.is_empty() {
@@ -236,13 +238,21 @@ impl Change<'_> {
             *only = self.index_part(&draft.table, &key)?;
         } else {
             // These serve operators that a B-tree cannot.
-            options.is_empty = matches!(options.method.as_str(), "gin" | "gist" | "spgist") && !is_unique;
+            options.is_empty = matches!(
+                options.method.as_str(),
+                "gin" | "gist" | "spgist" | "hnsw" | "ivfflat"
+            ) && !is_unique;
         }
         if reader.take("INCLUDE") {
             options.included = super::constraints::spelled(&draft.table, &reader.names()?)?;
         }
         reader.take("NULLS DISTINCT");
         options.remark = parameters(reader, "WITH (")?;
+        if matches!(method, Some(Some("hnsw" | "ivfflat")))
+            && let Some(key) = self.vector_key(&draft.table, &parts, &options, is_unique)?
+        {
+            (parts, options) = (vec![key], Options::default());
+        }
         let predicate = reader.take("WHERE").then(|| reader.expr()).transpose()?;
         let predicate = predicate.map(|expr| {
             let sql = self.analyzer(Some(&draft.table))?.condition(&expr, "WHERE")?;
@@ -284,6 +294,56 @@ impl Change<'_> {
             }
         }
         Ok("CREATE INDEX")
+    }
+
+    /// Checks an index of pgvector, and returns its key. An index without one only appears in the catalog, and
+    /// its searches are exact.
+    fn vector_key(
+        &self,
+        table: &Table,
+        parts: &[Part],
+        options: &Options,
+        is_unique: bool,
+    ) -> Result<Option<Part>> {
+        let method = &options.method;
+        let ([part], false, []) = (parts, is_unique, &options.included[..]) else {
+            return Err(Error::unsupported(format_args!(
+                "a unique {method} index, or one with several columns,"
+            )));
+        };
+        self.is_recent.set(true);
+        let column = part.column().and_then(|name| table.position(&name));
+        let Some(column) = column.map(|position| &table.columns[position]) else {
+            return Ok(None);
+        };
+        let mut options = options.clone();
+        if method == "ivfflat" && column.ty.is(Base::Vector) {
+            options.classes.entry(0).or_insert("vector_l2_ops".to_owned());
+        }
+        let distances: &[&str] = match column.ty.scalar() {
+            Some(Base::Bit) => &["hamming", "jaccard"],
+            Some(base) if base.is_vector() => &["l2", "ip", "cosine", "l1"],
+            _ => &[],
+        };
+        let name = column.ty.catalog_name();
+        let classes = Vec::from_iter(distances.iter().map(|distance| format!("{name}_{distance}_ops")));
+        if !options
+            .classes
+            .get(&0)
+            .is_some_and(|class| classes.contains(class))
+        {
+            let message = format_args!(
+                "a {method} index needs a column of vectors and an operator class for its type, such as vector_cosine_ops"
+            );
+            return Err(Error::new(state::UNDEFINED_OBJECT, message));
+        }
+        if column.ty.modifier < 0 {
+            return Err(Error::new(
+                state::INVALID_PARAMETER_VALUE,
+                "column does not have dimensions",
+            ));
+        }
+        Ok(SearchKey::vector_part(&column.name, column.ty, &options).filter(|_| !table.is_temporary))
     }
 
     /// Reads a column or an expression of an index, and returns it with its part of a default name.

@@ -1,4 +1,4 @@
-//! TRUNCATE, LOCK, ANALYZE, VACUUM, and SET CONSTRAINTS.
+//! TRUNCATE, LOCK, ANALYZE, REINDEX, VACUUM, and SET CONSTRAINTS.
 
 use super::Change;
 use super::redefine::check_references;
@@ -132,6 +132,19 @@ impl Change<'_> {
                 .for_each(|name| self.step("ANALYZE", name, "")),
         }
         Ok(())
+    }
+
+    pub(crate) fn reindex(&mut self, reader: &mut Reader) -> Result<&'static str> {
+        let kind = reader.take_any(&["INDEX", "TABLE"]);
+        let kind = kind.ok_or_else(|| Error::unsupported("REINDEX of more than an index or a table"))?;
+        reader.take("CONCURRENTLY");
+        let path = reader.path()?;
+        let name = match kind {
+            "TABLE" => self.schema.table(&path)?.name.clone(),
+            _ => self.schema.name_of(&path)?,
+        };
+        self.step("REINDEX", &name, "");
+        Ok("REINDEX")
     }
 
     /// SQLite reuses free pages at once, so there is nothing to do.

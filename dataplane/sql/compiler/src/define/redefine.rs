@@ -117,8 +117,11 @@ impl Change<'_> {
     }
 
     fn note_formats(&self, table: &Table) {
-        let is_recent =
-            table.extras.sequence.is_some() || table.columns.iter().any(|column| column.ty.is_recent());
+        let is_recent = table.extras.sequence.is_some()
+            || table
+                .columns
+                .iter()
+                .any(|column| column.is_own && column.ty.is_recent());
         self.is_recent.update(|is| is || is_recent);
     }
 

@@ -183,6 +183,15 @@ impl Statement {
         (is_all && !name.is_empty() && !name.contains('%') && name != "information_schema").then_some(name)
     }
 
+    /// The moment of its `FOR SYSTEM_TIME AS OF`, and the same statement without that.
+    pub fn as_of(&self) -> Result<Option<(String, Statement)>> {
+        let lexemes = Lexer::new(self.text.as_bytes()).map(|(_, at)| at);
+        let past = orion_lexer::past::as_of(&self.text, lexemes)
+            .map_err(|why| Error::new(state::SYNTAX_ERROR, why))?;
+        past.map(|past| Ok((past.moment, Script::new(past.query.as_bytes()).take()?)))
+            .transpose()
+    }
+
     /// The same statement with a slot for each of its [plain literals](crate::literals), if it has any.
     pub fn lifted(&self) -> Option<Statement> {
         let lexemes = Lexer::new(self.text.as_bytes()).map(|(_, at)| at);

@@ -38,6 +38,16 @@ const JSON_FUNCTIONS: [&str; 10] = [
 /// The functions that take the text of any value.
 const TEXT_FUNCTIONS: [&str; 5] = ["concat", "concat_ws", "format", "quote_literal", "quote_nullable"];
 
+/// The functions of SQLite's dialect that a definition can use only from format level 7 on.
+const RECENT_FUNCTIONS: [&str; 6] = [
+    "mysql_",
+    "st_flipcoordinates",
+    "st_force2d",
+    "st_makevalid",
+    "st_ndims",
+    "st_z(",
+];
+
 pub(crate) fn function_name(name: &ObjectName) -> Result<String> {
     match &parts_of(name)[..] {
         [name] => Ok(name.clone()),
@@ -303,11 +313,14 @@ impl Analyzer<'_> {
         let (choice, arguments) = self.resolve(name, arguments)?;
         self.plan.searches_english |= name == "get_current_ts_config";
         match choice.definition.kind {
-            Kind::Runtime => Ok(self.runtime(name, &arguments, choice.result)),
-            Kind::Sqlite => Ok(Typed::new(
-                self.defined(choice.definition, &arguments)?,
-                choice.result,
-            )),
+            kind @ (Kind::Runtime | Kind::Sqlite) => {
+                let value = match kind {
+                    Kind::Runtime => self.runtime(name, &arguments, choice.result),
+                    _ => Typed::new(self.defined(choice.definition, &arguments)?, choice.result),
+                };
+                self.note_search(name, &arguments, &value);
+                Ok(value)
+            }
             Kind::Macro => {
                 let decoration = self.expansion.as_ref().and_then(|outer| outer.decoration.clone());
                 let value = self.expand(
@@ -345,6 +358,9 @@ impl Analyzer<'_> {
 
     /// The call of a function whose body is in SQLite's dialect.
     pub(crate) fn defined(&mut self, definition: &overload::Definition, arguments: &[Typed]) -> Result<Sql> {
+        if RECENT_FUNCTIONS.iter().any(|name| definition.body.contains(name)) {
+            self.note_recent();
+        }
         let sql = sql!("({})", self.fill(&definition.body, arguments)?);
         Ok(if definition.is_volatile {
             sql.at_least(Volatility::Volatile)

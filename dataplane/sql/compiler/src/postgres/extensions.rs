@@ -28,7 +28,7 @@ const fn extension(name: &'static str, version: &'static str, comment: &'static 
     }
 }
 
-pub(crate) static EXTENSIONS: [Extension; 10] = [
+pub(crate) static EXTENSIONS: [Extension; 11] = [
     extension("btree_gin", "1.3", "support for indexing common datatypes in GIN"),
     extension(
         "btree_gist",
@@ -67,7 +67,7 @@ pub(crate) static EXTENSIONS: [Extension; 10] = [
     },
     extension("plpgsql", "1.0", "PL/pgSQL procedural language"),
     Extension {
-        functions: "st_",
+        functions: "st_ postgis_ geometrytype",
         types: &[Base::Geometry, Base::Geography],
         classes: "gist_geo spgist_geo brin_geo",
         ..extension(
@@ -86,6 +86,17 @@ pub(crate) static EXTENSIONS: [Extension; 10] = [
             "uuid-ossp",
             "1.1",
             "generate universally unique identifiers (UUIDs)",
+        )
+    },
+    Extension {
+        functions: "binary_quantize cosine_distance hamming_distance inner_product jaccard_distance l1_distance l2_ \
+            subvector vector_",
+        types: &[Base::Vector, Base::Halfvec, Base::Sparsevec],
+        classes: "vector_ halfvec_ sparsevec_ bit_hamming_ bit_jaccard_",
+        ..extension(
+            "vector",
+            "0.8.1",
+            "vector data type and ivfflat and hnsw access methods",
         )
     },
 ];

@@ -24,7 +24,9 @@ pub(crate) fn tokens(text: &str, count_max: usize) -> Result<Vec<TokenWithSpan>>
         .map_err(|error| syntax(error.into()))?;
     strengthen_locks(&mut tokens);
     quote_conflict_targets(&mut tokens);
+    name_distances(&mut tokens);
     unwrap_operators(&mut tokens);
+    zero_unknown_srids(&mut tokens);
     Ok(split_tokens(tokens))
 }
 
@@ -100,6 +102,53 @@ fn unwrap_operators(tokens: &mut [TokenWithSpan]) {
                 tokens[at].token = Token::Whitespace(Whitespace::Space);
             }
         }
+    }
+}
+
+/// Turns `geometry(point, -1)`, whose sign the parser refuses, into `geometry(point, 0)`, which means the same.
+fn zero_unknown_srids(tokens: &mut [TokenWithSpan]) {
+    for start in 0..tokens.len() {
+        let names_shape = |name: &str| {
+            ["geometry", "geography"]
+                .iter()
+                .any(|ty| name.eq_ignore_ascii_case(ty))
+        };
+        if !matches!(&tokens[start].token, Token::Word(word) if names_shape(&word.value)) {
+            continue;
+        }
+        let visible =
+            (start + 1..tokens.len()).filter(|at| !matches!(tokens[*at].token, Token::Whitespace(_)));
+        if let [open, _, comma, sign, number] = Vec::from_iter(visible.take(5))[..]
+            && [open, comma, sign].map(|at| &tokens[at].token)
+                == [&Token::LParen, &Token::Comma, &Token::Minus]
+            && let Token::Number(digits, _) = &mut tokens[number].token
+        {
+            *digits = "0".to_owned();
+            tokens[sign].token = Token::Whitespace(Whitespace::Space);
+        }
+    }
+}
+
+/// Makes pgvector's distances operators like any other. The parser would split `<+>`, and would give `<=>` and
+/// `<->` the precedence of a comparison.
+fn name_distances(tokens: &mut [TokenWithSpan]) {
+    for start in 0..tokens.len() {
+        let (symbol, rest) = match &mut tokens[start..] {
+            [first, ..] if matches!(first.token, Token::Spaceship | Token::TwoWayArrow) => {
+                (first.token.to_string(), &mut [][..])
+            }
+            [first, rest @ ..]
+                if first.token == Token::Lt
+                    && rest.len() >= 2
+                    && [&rest[0].token, &rest[1].token] == [&Token::Plus, &Token::Gt] =>
+            {
+                ("<+>".to_owned(), &mut rest[..2])
+            }
+            _ => continue,
+        };
+        rest.iter_mut()
+            .for_each(|part| part.token = Token::Whitespace(Whitespace::Space));
+        tokens[start].token = Token::CustomBinaryOperator(symbol);
     }
 }
 

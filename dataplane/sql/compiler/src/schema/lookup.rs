@@ -8,9 +8,9 @@ use orion_sql_types::{Base, Error, Result, Type, state};
 use sqlparser::ast::{ArrayElemTypeDef, DataType};
 
 /// The types of PostgreSQL and of its common extensions that Orion lacks.
-const MISSING_TYPES: &str = "aclitem anyarray anycompatible anyelement anyenum anynonarray anyrange bit box cid circle \
-    cstring cube event_trigger hstore internal jsonpath line lseg ltree macaddr macaddr8 money path pg_lsn pg_snapshot \
-    point polygon refcursor regcollation regdictionary regoper regoperator timetz txid_snapshot varbit vector xid xid8 xml";
+const MISSING_TYPES: &str = "aclitem anyarray anycompatible anyelement anyenum anynonarray anyrange box cid circle \
+    cstring cube event_trigger hstore internal line lseg ltree macaddr macaddr8 money path pg_lsn pg_snapshot \
+    point polygon refcursor regcollation regdictionary regoper regoperator timetz txid_snapshot xid xid8 xml";
 
 /// Where a sequence keeps its last number.
 #[derive(Clone, Debug)]
@@ -153,9 +153,7 @@ impl Schema {
             (_, Some(Definition::Domain(domain))) => Ok((domain.ty, Some(domain.oid))),
             (_, Some(Definition::Enum(found))) => Ok((Type::of_enum(found.oid), None)),
             (Ok(ty), _) => Ok((ty, None)),
-            (Err(_), _) if let Some(ty) = Type::parse(last).filter(|ty| ty.base == Base::Citext) => {
-                Ok((ty, None))
-            }
+            (Err(_), _) if let Some(ty) = of_extension(data_type) => Ok((ty, None)),
             (Err(_), _) if self.find(&path).is_some() => {
                 Err(Error::unsupported("the row of a table as a type"))
             }
@@ -334,4 +332,10 @@ impl Schema {
     pub(crate) fn has_hidden_calls(&self) -> bool {
         self.has_sequences || !self.own_triggers.is_empty() || self.routines().next().is_some()
     }
+}
+
+/// The type of an extension, in whichever schema its name puts it.
+fn of_extension(data_type: &DataType) -> Option<Type> {
+    let ty = Type::parse(data_type.to_string().rsplit_once('.')?.1)?;
+    crate::postgres::extensions::of_type(ty.base).map(|_| ty)
 }

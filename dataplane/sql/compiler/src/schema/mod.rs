@@ -6,10 +6,12 @@
 pub(crate) mod definitions;
 mod index;
 mod lookup;
+mod search_key;
 mod table;
 pub(crate) mod tokens;
 
 pub(crate) use index::{Index, Options, Part, Role};
+pub(crate) use search_key::SearchKey;
 pub(crate) use table::{ACTIONS, Clause, Column, Extras, Numbering, PRIVATE, Rule, Table, View};
 
 pub use lookup::Counter;

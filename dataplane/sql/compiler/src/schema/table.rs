@@ -423,7 +423,7 @@ impl Column {
         let found = DECLARED
             .iter()
             .find(|(parts, _)| parts.iter().any(|part| upper.contains(part)));
-        let ty = found.map_or(Base::Dynamic, |it| it.1).ty();
+        let ty = vector_type(&upper).unwrap_or(found.map_or(Base::Dynamic, |it| it.1).ty());
         Column {
             name: name.to_owned(),
             ty: Type::parse(declared)
@@ -454,7 +454,11 @@ impl Column {
             }
             .to_string()
             .to_ascii_uppercase(),
-            Some(Base::Bytea | Base::Geometry | Base::Geography) => "BLOB".to_owned(),
+            Some(Base::Vector) if ty.modifier > 0 => format!("F32_BLOB({})", ty.modifier),
+            Some(Base::Halfvec) if ty.modifier > 0 => format!("F16_BLOB({})", ty.modifier),
+            Some(Base::Bytea | Base::Geometry | Base::Geography | Base::Vector | Base::Halfvec) => {
+                "BLOB".to_owned()
+            }
             _ => "TEXT".to_owned(),
         };
         Column {
@@ -505,6 +509,17 @@ impl Column {
     pub fn is_required(&self) -> bool {
         self.clause(&Rule::NotNull).is_some() || self.numbering.is_some()
     }
+}
+
+/// pgvector's type for one of libSQL's, such as `F32_BLOB(3)`.
+fn vector_type(declared: &str) -> Option<Type> {
+    let (name, dimensions) = declared.split_once('(')?;
+    let base = match name.trim_end() {
+        "F32_BLOB" | "FLOAT32" => "vector",
+        "F16_BLOB" | "FLOAT16" => "halfvec",
+        _ => return None,
+    };
+    Type::parse(&format!("{base}({dimensions}"))
 }
 
 fn starts_clause(tokens: &[Token<'_>], at: usize) -> bool {

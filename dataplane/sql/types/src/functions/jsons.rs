@@ -7,6 +7,11 @@ use crate::json::{self, Json, Kind, Member, normalized};
 use crate::raw::IntoValue;
 use crate::{Base, Error, Result, Value, state};
 
+pub(super) static RECENT: &[Function] = &[
+    strict("jsonb_path_match jsonb jsonpath -> bool", path_match),
+    strict("jsonb_path_match jsonb jsonpath jsonb -> bool", path_match),
+];
+
 pub(super) static FUNCTIONS: &[Function] = &[
     strict("-> J text -> J", |call| {
         as_json(call.json(0)?.member(call.text(1)?))
@@ -333,4 +338,13 @@ fn without_nulls(json: Json<'_>) -> String {
         }
         _ => json.text().to_owned(),
     }
+}
+
+fn path_match(call: &Call<'_>) -> Result<Value> {
+    let variables = match call.has(2) {
+        true => call.jsonb(2)?,
+        false => Json::parse("{}")?,
+    };
+    let comparison = crate::json_path::Comparison::parse(call.text(1)?)?;
+    comparison.matches(call.jsonb(0)?, variables)?.into_value()
 }

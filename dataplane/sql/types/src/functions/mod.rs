@@ -15,6 +15,7 @@ mod patterns;
 mod search;
 mod strings;
 mod times;
+mod vectors;
 
 pub use patterns::like_to_glob;
 pub use strings::quote_identifier;
@@ -95,14 +96,16 @@ static HELPERS: &[Function] = &[
     }),
 ];
 
-static RECENT: [&[Function]; 12] = [
+static RECENT: [&[Function]; 14] = [
     arrays::RECENT,
+    jsons::RECENT,
     clocks::FUNCTIONS,
     patterns::RECENT,
     strings::RECENT,
     crypto::FUNCTIONS,
     networks::FUNCTIONS,
     search::FUNCTIONS,
+    vectors::FUNCTIONS,
     mysql::calendar::FUNCTIONS,
     mysql::documents::FUNCTIONS,
     mysql::encodings::FUNCTIONS,

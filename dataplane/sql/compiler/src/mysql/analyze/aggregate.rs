@@ -11,7 +11,8 @@ use orion_sql_types::{Error, Result, Value};
 
 pub(crate) const AGGREGATES: &str = "count sum avg min max group_concat json_arrayagg row_number rank dense_rank \
     percent_rank cume_dist ntile lag lead first_value last_value nth_value json_objectagg bit_and bit_or bit_xor \
-variance var_pop var_samp std stddev stddev_pop stddev_samp";
+variance var_pop var_samp std stddev stddev_pop stddev_samp first last locf median percentile percentile_cont \
+    percentile_disc corr covar_pop covar_samp regr_slope regr_intercept delta increase rate interpolate";
 
 /// Whether a decimal may have more places than its type.
 pub(crate) fn has_average(value: &Typed) -> bool {
@@ -101,6 +102,29 @@ impl Analyzer<'_> {
                     if name == "bit_and" { -1 } else { 0 }
                 );
                 Ok(Typed::new(digits, Class::Decimal.ty().with_places(Some(0))))
+            }
+            ("first" | "last", [value, _]) | ("locf", [value]) => {
+                let ty = value.ty;
+                Ok(Typed::new(decoration.call(name, list(&arguments)), ty))
+            }
+            // The second argument of these is a time.
+            ("delta" | "increase" | "rate" | "interpolate", [value, time]) => {
+                let value = self.as_class(value.clone(), Class::Double)?;
+                of_class(decoration.call(name, list([&value, time])), Class::Double)
+            }
+            ("median", values @ [_])
+            | (
+                "percentile" | "percentile_cont" | "percentile_disc" | "corr" | "covar_pop" | "covar_samp"
+                | "regr_slope" | "regr_intercept",
+                values @ [_, _],
+            ) => {
+                let reals = values
+                    .iter()
+                    .map(|value| self.as_class(value.clone(), Class::Double));
+                of_class(
+                    decoration.call(name, list(reals.collect::<Result<Vec<_>>>()?)),
+                    Class::Double,
+                )
             }
             ("json_objectagg", [_, _]) => {
                 let member = self.mysql_call("json_object", arguments)?;

@@ -415,6 +415,11 @@ impl Analyzer<'_> {
             value = number;
         }
         let (from, to) = (value.ty, self.taking_zero(column.ty));
+        if to.base.is_shape() && !to.is_array() && matches!(from.class(), Class::Binary | Class::Null) {
+            return Ok(self
+                .runtime("_assign", &[Typed::new(value.sql, Base::Bytea.ty())], to)
+                .sql);
+        }
         let is_bits = from.class() == Class::Binary && to.traits.name == Some(Name::Bit);
         if from.base == Base::Record
             || to.class() == Class::Other

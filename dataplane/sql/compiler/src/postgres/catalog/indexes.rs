@@ -12,13 +12,15 @@ use orion_sql_types::functions::quote_identifier;
 use orion_sql_types::{Base, Type};
 use serde_json::json;
 
-const METHODS: [(&str, u32); 6] = [
+const METHODS: [(&str, u32); 8] = [
     ("btree", 403),
     ("hash", 405),
     ("gist", 783),
     ("gin", 2742),
     ("brin", 3580),
     ("spgist", 4000),
+    ("ivfflat", 16_508),
+    ("hnsw", 16_509),
 ];
 
 const FIRST_CLASS_OID: u32 = 10_000;
@@ -45,20 +47,6 @@ impl Key {
     }
 }
 
-/// The column that a spatial index covers.
-fn spatial_column(part: &Part) -> Option<String> {
-    let name = part
-        .source
-        .as_ref()?
-        .strip_prefix("spatial_idx(")?
-        .strip_suffix(')')?;
-    Part {
-        sql: name.to_owned(),
-        ..Part::default()
-    }
-    .column()
-}
-
 /// The operator class that PostgreSQL would choose.
 fn default_class(method: &str, ty: Type) -> String {
     let name = match ty.scalar() {
@@ -66,6 +54,7 @@ fn default_class(method: &str, ty: Type) -> String {
         Some(Base::Varchar) => "text".to_owned(),
         Some(Base::Cidr) => "inet".to_owned(),
         Some(Base::Enum) => "enum".to_owned(),
+        Some(Base::Vector) if method == "ivfflat" => "vector_l2".to_owned(),
         Some(_) => ty.catalog_name(),
     };
     format!("{name}{}_ops", if method == "brin" { "_minmax" } else { "" })
@@ -73,8 +62,7 @@ fn default_class(method: &str, ty: Type) -> String {
 
 impl Rows<'_> {
     fn key(&mut self, table: &Table, address: Address, part: &Part) -> Key {
-        let name = part.column().or_else(|| spatial_column(part));
-        if let Some(number @ 1..) = name.map(|name| numbers(table, &[name])[0]) {
+        if let Some(number @ 1..) = part.column().map(|name| numbers(table, &[name])[0]) {
             return Key {
                 number,
                 column: table.columns[number - 1].clone(),
@@ -116,22 +104,23 @@ impl Rows<'_> {
     pub fn index(&mut self, table: &Table, index: &Index) {
         let schema = self.schema;
         let address = Address::new(CLASS, index.oid);
-        // MySQL's dialect keeps other things there.
-        let declared = if table.is_mysql() {
-            &Options::default()
-        } else {
-            &index.options
+        let search = index
+            .search_key()
+            .and_then(|key| Some((table.position(&key.column)?, key)));
+        let declared = &match &search {
+            Some((position, key)) if !key.is_spatial() => key.vector_options(table.columns[*position].ty),
+            Some(_) if index.options.method.is_empty() => Options {
+                method: "gist".to_owned(),
+                ..index.options.clone()
+            },
+            // MySQL's dialect keeps other things there.
+            _ if table.is_mysql() => Options::default(),
+            _ => index.options.clone(),
         };
-        let is_spatial =
-            declared.method.is_empty() && index.parts.iter().any(|part| spatial_column(part).is_some());
-        let method = METHODS
-            .into_iter()
-            .find(|(name, _)| *name == if is_spatial { "gist" } else { &declared.method });
+        let method = METHODS.into_iter().find(|(name, _)| *name == declared.method);
         let method = method.unwrap_or(METHODS[0]);
-        let parts = index
-            .parts
-            .iter()
-            .cloned()
+        let searched = search.map(|(_, key)| vec![Part::of_column(&key.column)]);
+        let parts = (searched.unwrap_or_else(|| index.parts.clone()).into_iter())
             .chain(declared.included.iter().map(|name| Part::of_column(name)));
         let keys = Vec::from_iter(parts.map(|part| self.key(table, address, &part)));
         let (mut bits, mut classes, mut suffixes) = (Vec::new(), Vec::new(), Vec::new());

@@ -84,6 +84,7 @@ pub(crate) static ENTRIES: LazyLock<BTreeMap<&str, Entry>> = LazyLock::new(|| {
     let files = [
         include_str!("pg_catalog.sql"),
         include_str!("information_schema.sql"),
+        include_str!("postgis.sql"),
     ];
     let views = files
         .into_iter()
@@ -114,6 +115,17 @@ pub(crate) fn find(path: &[String], sees_private: bool) -> Option<Entry> {
         _ => None,
     };
     entry.copied()
+}
+
+/// The relation of PostGIS that a name refers to.
+pub(crate) fn of_postgis(path: &[String]) -> Option<Entry> {
+    let is_known = |name: &&String| {
+        matches!(
+            name.as_str(),
+            "geometry_columns" | "geography_columns" | "spatial_ref_sys"
+        )
+    };
+    ENTRIES.get(path.last().filter(is_known)?.as_str()).copied()
 }
 
 /// Whether `pg_catalog` or `information_schema` has a relation of this name.

@@ -39,6 +39,7 @@ pub(super) fn collation(ty: Type) -> u32 {
 pub(super) fn storage(ty: Type) -> char {
     match ty.scalar() {
         Some(Base::Numeric | Base::Inet | Base::Cidr | Base::Geometry | Base::Geography) => 'm',
+        Some(base) if base.is_vector() => 'e',
         Some(Base::Tsquery | Base::Regconfig | Base::Enum) => 'p',
         _ if ty.size() < 0 && ty.shape != Shape::Vector => 'x',
         _ => 'p',

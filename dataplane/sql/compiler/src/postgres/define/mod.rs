@@ -79,6 +79,7 @@ pub(crate) const HANDLERS: &[(&str, Handler)] = &[
     ("LOCK", |change, reader, _| change.lock(reader)),
     ("SET CONSTRAINTS", |change, reader, _| change.set_constraints(reader)),
     ("ANALYZE", |change, reader, _| change.analyze(reader).map(|()| "ANALYZE")),
+    ("REINDEX", |change, reader, _| change.reindex(reader)),
     ("VACUUM ANALYZE", |change, reader, _| change.analyze(reader).map(|()| "VACUUM")),
     ("VACUUM FULL", |_, _, _| Err(Error::unsupported("VACUUM FULL in this dialect (run `orion db vacuum` instead)"))),
     ("VACUUM", |change, reader, _| change.vacuum(reader)),
