@@ -3,6 +3,8 @@
 import json
 import re
 import subprocess
+from datetime import UTC, date, datetime
+from decimal import Decimal
 from pathlib import Path
 
 import duckdb
@@ -147,3 +149,33 @@ def test_a_named_view_must_exist_and_is_always_exported(fleet, tmp_path):
     first = parquet(tmp_path / "lake/luck")
     fleet.db(*export, status=1)
     assert len(first) == 1 and parquet(tmp_path / "lake/luck") != first
+
+
+def test_declared_types_and_bounds_reach_the_readers(fleet, tmp_path):
+    for name, first in [("low", 1), ("high", 1000)]:
+        fleet.create(name).script(f"""
+            CREATE TABLE t (id INTEGER, ok BOOLEAN, day DATE, at DATETIME, utc TIMESTAMPTZ, price DECIMAL(8, 2), e F32_BLOB(2));
+            INSERT INTO t VALUES
+                ({first}, 1, '2025-06-09', '2025-06-09 10:00:00.5', '2025-06-09T12:00:00+02:00', 19.99, vector32('[1, 2.5]')),
+                ({first + 1}, 0, '1969-12-31', '2025-06-09T10:00:00Z', '2025-06-09 10:00:00', -3, vector32('[0, -1]')),
+                ({first + 2}, 7, 'soon', NULL, NULL, 0.001, NULL)""")
+    for format_ in ["parquet", "iceberg"]:
+        fleet.db("export", "--all", tmp_path / format_, "--format", format_)
+    table = StaticTable.from_metadata(str(tmp_path / "iceberg/t"))
+    ten = datetime.fromisoformat("2025-06-09T10:00:00")
+    wanted = {
+        "ok": [True, False, None],
+        "ok__integer": [None, None, 7],
+        "day": [date(2025, 6, 9), date(1969, 12, 31), None],
+        "day__text": [None, None, "soon"],
+        "at": [ten.replace(microsecond=500_000), ten, None],
+        "utc": [ten.replace(tzinfo=UTC), ten.replace(tzinfo=UTC), None],
+        "price": [Decimal("19.99"), Decimal(-3), None],
+        "price__real": [None, None, 0.001],
+        "e": [[1, 2.5], [0, -1], None],
+    }
+    for rows in [parquet(tmp_path / "parquet/t"), table.scan().to_arrow()]:
+        assert rows.sort_by("id").slice(0, 3).select(list(wanted)).to_pydict() == wanted
+    for condition, count in [("id > 500", 1), ("id > 5000", 0), ("price < -3.00", 0), ("price <= -3.00", 2), ("id IS NULL", 0)]:
+        assert len(list(table.scan(row_filter=condition).plan_files())) == count, condition
+    assert len(table.scan(row_filter="day < '1970-01-01'").to_arrow()) == 2

@@ -1,7 +1,7 @@
 //! `orion db export --format parquet` and `iceberg`: passes the snapshots of the changed databases to a [`Lake`].
 
 use super::Interrupted;
-use super::export::download_with;
+use super::export::{State, download_with};
 use super::formats::{Kind, Options};
 use super::object::Object;
 use crate::cli::output::warn;
@@ -111,7 +111,7 @@ async fn add(client: &Client, database: &Database, lake: &Lake) -> anyhow::Resul
     let path = folder.path().join("snapshot.db");
     download_with(
         client,
-        &database.name,
+        &State::present(&database.name),
         &File::create_new(&path)?,
         ProgressBar::hidden(),
     )

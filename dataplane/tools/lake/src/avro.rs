@@ -18,8 +18,25 @@ impl Values {
     }
 
     pub(crate) fn text(&mut self, text: &str) -> &mut Values {
-        self.number(text.len() as i64).0.extend(text.as_bytes());
+        self.bytes(text.as_bytes())
+    }
+
+    pub(crate) fn bytes(&mut self, bytes: &[u8]) -> &mut Values {
+        self.number(bytes.len() as i64).0.extend(bytes);
         self
+    }
+
+    /// An optional map from the ids of fields, which Iceberg stores as an array of pairs.
+    pub(crate) fn map<T>(
+        &mut self,
+        pairs: impl Iterator<Item = (i64, T)>,
+        write: impl Fn(&mut Values, T) -> &mut Values,
+    ) -> &mut Values {
+        self.some();
+        for (id, value) in pairs {
+            write(self.number(1).number(id), value);
+        }
+        self.number(0)
     }
 
     /// Selects the second branch of `["null", type]`.

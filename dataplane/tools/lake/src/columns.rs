@@ -7,20 +7,31 @@
 use rusqlite::types::ValueRef;
 use serde::{Deserialize, Serialize};
 
+/// The id of the elements of a list is that of its field plus this.
+pub(crate) const ELEMENT_IDS: i32 = 1_000_000;
+
 /// The field that names the database. It has the id 1.
 const DATABASE: &str = "_database";
 
 /// A float holds every integer up to this magnitude exactly.
 const FLOAT_EXACT_MAX: u64 = 1 << 53;
 
-/// The types, with their names in Iceberg.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The types. Those from `Boolean` on are [logical](crate::logical).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Type {
     Long,
     Double,
     String,
     Binary,
+    Boolean,
+    Date,
+    Timestamp,
+    Timestamptz,
+    /// The digits, and those after the point.
+    Decimal(u8, u8),
+    /// A list of 32-bit floats.
+    Vector,
 }
 
 /// The kinds of values. A text that is not UTF-8 counts as a blob.
@@ -74,11 +85,19 @@ pub(crate) struct Survey {
     pub(crate) declared: String,
     /// How many values of each [`Class`] it has.
     pub(crate) counts: [u64; CLASSES.len()],
+    /// The logical type that its declaration names, and how many of those values that type holds.
+    pub(crate) logical: Option<Type>,
+    pub(crate) converted: [u64; CLASSES.len()],
 }
 
 impl Survey {
     /// The type that the declaration names, or else the one that holds most values.
     fn ty(&self) -> Type {
+        // Many programs store times as numbers, or booleans as texts.
+        let is_usual = 2 * self.converted.iter().sum::<u64>() >= self.counts.iter().sum();
+        if let Some(logical) = self.logical.filter(|_| is_usual) {
+            return logical;
+        }
         const DECLARED: [(&[&str], Type); 4] = [
             (&["INT", "BOOL"], Type::Long),
             (&["CHAR", "CLOB", "TEXT"], Type::String),
@@ -131,6 +150,8 @@ impl Default for Columns {
 pub(crate) struct Layout {
     pub(crate) fields: Vec<Field>,
     pub(crate) targets: Vec<[usize; CLASSES.len()]>,
+    /// For each column, the position of a field of its logical type, which takes what it can hold.
+    pub(crate) preferred: Vec<Option<usize>>,
 }
 
 impl Columns {
@@ -142,9 +163,18 @@ impl Columns {
                 .iter()
                 .map(|it| self.field(it, |_| true, (it.ty(), it.name.clone()))),
         );
-        let targets = table.iter().zip(mains).map(|(column, main)| {
+        let with_mains = || table.iter().zip(mains.iter().copied());
+        let preferred =
+            with_mains().map(|(column, main)| (column.logical == Some(self.0[main].ty)).then_some(main));
+        let preferred = Vec::from_iter(preferred);
+        let targets = with_mains().zip(&preferred).map(|((column, main), preferred)| {
+            let taken = preferred.map_or(Default::default(), |_| column.converted);
             CLASSES.map(|class| match class.own() {
-                _ if class.fits(self.0[main].ty) || column.counts[class as usize] == 0 => main,
+                _ if class.fits(self.0[main].ty)
+                    || column.counts[class as usize] == taken[class as usize] =>
+                {
+                    main
+                }
                 (ty, suffix) => self.field(
                     column,
                     |it| it == ty,
@@ -155,6 +185,7 @@ impl Columns {
         Layout {
             targets: targets.collect(),
             fields: self.0.clone(),
+            preferred,
         }
     }
 

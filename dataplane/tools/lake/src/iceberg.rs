@@ -5,7 +5,7 @@
 
 use crate::Result;
 use crate::avro::Values;
-use crate::columns::Field;
+use crate::columns::{ELEMENT_IDS, Field, Type};
 use crate::objects::Objects;
 use crate::state::{DIRECTORY, DataFile, Dataset};
 use serde::{Deserialize, Serialize};
@@ -226,7 +226,7 @@ pub(crate) async fn publish(dataset: &Dataset, location: &str, objects: &Objects
         "location": format!("{location}/{}", dataset.directory()),
         "last-sequence-number": current.sequence,
         "last-updated-ms": current.time_ms,
-        "last-column-id": current.fields,
+        "last-column-id": last_id(&dataset.columns.0[..current.fields]),
         "schemas": Vec::from_iter(sizes.iter().map(|size| schema(&dataset.columns.0[..*size]))),
         "current-schema-id": current.fields,
         "partition-specs": [{"spec-id": 0, "fields": partition_spec()}],
@@ -247,11 +247,26 @@ pub(crate) async fn publish(dataset: &Dataset, location: &str, objects: &Objects
 }
 
 fn schema(fields: &[Field]) -> Value {
-    let described = fields
-        .iter()
-        .zip(1..)
-        .map(|(it, id)| json!({"id": id, "name": it.name, "required": false, "type": it.ty}));
+    let described = fields.iter().zip(1..).map(
+        |(field, id)| json!({"id": id, "name": field.name, "required": false, "type": type_of(field, id)}),
+    );
     json!({"type": "struct", "schema-id": fields.len(), "fields": Vec::from_iter(described)})
+}
+
+fn type_of(field: &Field, id: i32) -> Value {
+    match field.ty {
+        Type::Decimal(digits, scale) => json!(format!("decimal({digits}, {scale})")),
+        Type::Vector => {
+            json!({"type": "list", "element-id": ELEMENT_IDS + id, "element": "float", "element-required": true})
+        }
+        named => json!(named),
+    }
+}
+
+/// No id of a field or of the elements of a list is larger.
+fn last_id(fields: &[Field]) -> i32 {
+    let has_list = fields.iter().any(|field| field.ty == Type::Vector);
+    fields.len() as i32 + if has_list { ELEMENT_IDS } else { 0 }
 }
 
 fn partition_spec() -> Value {
@@ -285,7 +300,29 @@ fn manifest(
             .text(database)
             .number(file.rows as i64)
             .number(file.bytes as i64);
+        let known = || {
+            (1..)
+                .zip(&file.statistics)
+                .filter_map(|(id, field)| Some((id, field.as_ref()?)))
+        };
+        values.map(known().map(|(id, _)| (id, file.rows as i64)), Values::number);
+        values.map(
+            known().map(|(id, field)| (id, field.nulls as i64)),
+            Values::number,
+        );
+        for side in [0, 1] {
+            let decoded = |bounds: &[String; 2]| data_encoding::HEXLOWER.decode(bounds[side].as_bytes()).ok();
+            let bounds = known().filter_map(|(id, field)| Some((id, decoded(field.bounds.as_ref()?)?)));
+            values.map(bounds, |values, bound| values.bytes(&bound));
+        }
     }
+    let map = |key: i32, ty: &str| {
+        let pair = record(
+            &format!("k{key}_v{}", key + 1),
+            [("key", key, json!("int")), ("value", key + 1, json!(ty))],
+        );
+        json!(["null", {"type": "array", "logicalType": "map", "items": pair}])
+    };
     let optional = |ty: &str| json!(["null", ty]);
     let file = record(
         "r2",
@@ -300,6 +337,10 @@ fn manifest(
             ),
             ("record_count", 103, json!("long")),
             ("file_size_in_bytes", 104, json!("long")),
+            ("value_counts", 109, map(119, "long")),
+            ("null_value_counts", 110, map(121, "long")),
+            ("lower_bounds", 125, map(126, "bytes")),
+            ("upper_bounds", 128, map(129, "bytes")),
         ],
     );
     let entry = record(

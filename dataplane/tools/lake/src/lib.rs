@@ -11,8 +11,10 @@
 //! missing metadata. Tested by `an_export_that_is_cut_off_is_completed_by_the_next`.
 
 mod avro;
+mod chunk;
 mod columns;
 mod iceberg;
+mod logical;
 mod objects;
 mod state;
 mod table;
@@ -236,7 +238,7 @@ fn convert(
                 let dataset = state.dataset(&name);
                 (dataset.directory(), dataset.columns.layout(&surveys))
             };
-            let rows = table::write(snapshot, &name, database, &layout, &local)?;
+            let (rows, statistics) = table::write(snapshot, &name, database, &layout, &local)?;
             let path = match format {
                 Format::Parquet => format!("{directory}/{database}.parquet"),
                 Format::Iceberg => format!("{directory}/data/{database}-{}.parquet", uuid::Uuid::new_v4()),
@@ -247,6 +249,11 @@ fn convert(
                 rows,
                 bytes,
                 added_by: None,
+                statistics: if format == Format::Iceberg {
+                    statistics
+                } else {
+                    Vec::new()
+                },
             })
         };
         let file = export().map_err(|error| Error::Table(name.clone(), Box::new(error)))?;

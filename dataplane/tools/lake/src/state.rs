@@ -1,5 +1,6 @@
 //! The [`State`] of a lake: its databases, datasets and files. It is a stored format, in JSON.
 
+use crate::chunk::Statistics;
 use crate::columns::Columns;
 use crate::iceberg::History;
 use crate::objects::Objects;
@@ -10,7 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// No dataset has this directory, because tables whose names start with `_orion_` are left out.
 pub(crate) const DIRECTORY: &str = "_orion_export";
 
-const VERSION: u32 = 1;
+/// Version 2 has added the logical types and the statistics.
+const VERSION: u32 = 2;
 
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct State {
@@ -43,6 +45,9 @@ pub(crate) struct DataFile {
     pub(crate) bytes: u64,
     /// The id and the sequence number of the Iceberg snapshot that first had it.
     pub(crate) added_by: Option<(i64, i64)>,
+    /// For Iceberg, by the position of each field.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) statistics: Vec<Option<Statistics>>,
 }
 
 fn path(number: u64) -> String {
@@ -85,7 +90,7 @@ impl State {
         };
         let json = objects.get(&path(newest)).await?.ok_or_else(overtaken)?;
         let Head { version } = serde_json::from_slice(&json)?;
-        if version != VERSION {
+        if version > VERSION {
             return refused(&format!(
                 "a later release has written it, in version {version} of the export's state"
             ));
@@ -113,6 +118,7 @@ impl State {
     /// Stores it as the next state. This fails if another export has stored one since.
     pub(crate) async fn store(&mut self, objects: &Objects) -> Result<()> {
         self.number += 1;
+        self.version = VERSION;
         if !objects
             .create(&path(self.number), serde_json::to_vec(self)?)
             .await?

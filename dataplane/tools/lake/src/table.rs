@@ -1,13 +1,12 @@
 //! Reads the tables of a snapshot, and writes one as a Parquet file.
 
 use crate::Result;
-use crate::columns::{Class, Field, Layout, Survey, Type};
-use parquet::basic::{Compression, ConvertedType, Repetition, Type as Physical};
-use parquet::data_type::{ByteArray, ByteArrayType, DoubleType, Int64Type};
+use crate::chunk::{Chunk, Extremes, Statistics};
+use crate::columns::{Class, ELEMENT_IDS, Field, Layout, Survey, Type};
+use parquet::basic::{Compression, LogicalType, Repetition, TimeUnit, Type as Physical};
 use parquet::file::properties::WriterProperties;
 use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::types::Type as Schema;
-use rusqlite::types::ValueRef;
 use rusqlite::{Connection, Statement};
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -66,55 +65,31 @@ pub(crate) fn survey(snapshot: &Connection, table: &str) -> Result<Vec<Survey>> 
         name: column.name().to_owned(),
         declared: column.decl_type().unwrap_or_default().to_owned(),
         counts: Default::default(),
+        logical: Type::logical(&column.decl_type().unwrap_or_default().to_ascii_uppercase()),
+        converted: Default::default(),
     }));
     let mut rows = statement.raw_query();
     while let Some(row) = rows.next()? {
         for (index, survey) in surveys.iter_mut().enumerate() {
-            if let Some(class) = Class::of(row.get_ref(index)?) {
+            let value = row.get_ref(index)?;
+            if let Some(class) = Class::of(value) {
                 survey.counts[class as usize] += 1;
+                survey.converted[class as usize] +=
+                    u64::from(survey.logical.and_then(|ty| ty.convert(value)).is_some());
             }
         }
     }
     Ok(surveys)
 }
 
-/// The values of one field in a row group.
-#[derive(Clone, Default)]
-struct Chunk {
-    /// 1 for each row that has a value, and 0 for NULL.
-    levels: Vec<i16>,
-    longs: Vec<i64>,
-    doubles: Vec<f64>,
-    bytes: Vec<ByteArray>,
-}
-
-impl Chunk {
-    /// Returns false if the type does not hold the value.
-    fn push(&mut self, row: usize, ty: Type, value: ValueRef<'_>) -> bool {
-        match (ty, value) {
-            (Type::Long, ValueRef::Integer(integer)) => self.longs.push(integer),
-            (Type::Double, ValueRef::Integer(integer)) => self.doubles.push(integer as f64),
-            (Type::Double, ValueRef::Real(real)) => self.doubles.push(real),
-            (Type::String, ValueRef::Text(bytes))
-            | (Type::Binary, ValueRef::Text(bytes) | ValueRef::Blob(bytes)) => {
-                self.bytes.push(bytes.to_vec().into())
-            }
-            _ => return false,
-        }
-        self.levels.resize(row, 0);
-        self.levels.push(1);
-        true
-    }
-}
-
-/// Writes the rows of a table, and returns their number.
+/// Writes the rows of a table, and returns their number and the statistics of each field.
 pub(crate) fn write(
     snapshot: &Connection,
     table: &str,
     database: &str,
     layout: &Layout,
     path: &Path,
-) -> Result<u64> {
+) -> Result<(u64, Vec<Option<Statistics>>)> {
     let properties = WriterProperties::builder()
         .set_compression(Compression::SNAPPY)
         .build();
@@ -122,6 +97,7 @@ pub(crate) fn write(
         SerializedFileWriter::new(File::create(path)?, schema(&layout.fields)?, properties.into())?;
     let mut statement = select(snapshot, table)?;
     let (mut rows, mut total) = (statement.raw_query(), 0);
+    let mut extremes = vec![Extremes::default(); layout.fields.len()];
     loop {
         let (mut chunks, mut count, mut bytes) = (vec![Chunk::default(); layout.fields.len()], 0, 0);
         while bytes < GROUP_BYTES
@@ -130,41 +106,37 @@ pub(crate) fn write(
             chunks[0].push(count, Type::String, database.into());
             for (index, targets) in layout.targets.iter().enumerate() {
                 let value = row.get_ref(index)?;
-                let target = Class::of(value).map(|class| targets[class as usize]);
+                let is_taken = layout.preferred[index]
+                    .is_some_and(|main| chunks[main].push(count, layout.fields[main].ty, value));
+                let target = Class::of(value)
+                    .filter(|_| !is_taken)
+                    .map(|class| targets[class as usize]);
                 if target.is_some_and(|it| !chunks[it].push(count, layout.fields[it].ty, value)) {
                     return Err(crate::Error::Refused(
                         "its values differ each time that it is read".to_owned(),
                     ));
                 }
-                bytes += value.as_bytes().map_or(8, |it| it.len() + 64);
+                bytes += value.as_bytes().map_or(8, |it| 2 * it.len() + 64);
             }
             (count, bytes) = (count + 1, bytes + 100 + 2 * chunks.len());
         }
         if count == 0 {
             file.close()?;
-            return Ok(total);
+            let fields = extremes.into_iter().zip(&layout.fields);
+            return Ok((
+                total,
+                fields
+                    .map(|(extremes, field)| extremes.statistics(total, field.ty))
+                    .collect(),
+            ));
         }
         let mut group = file.next_row_group()?;
-        for (mut chunk, field) in chunks.into_iter().zip(&layout.fields) {
-            let Some(mut column) = group.next_column()? else {
+        for ((chunk, field), extremes) in chunks.into_iter().zip(&layout.fields).zip(&mut extremes) {
+            let Some(column) = group.next_column()? else {
                 break;
             };
-            chunk.levels.resize(count, 0);
-            let levels = Some(&chunk.levels[..]);
-            match field.ty {
-                Type::Long => column
-                    .typed::<Int64Type>()
-                    .write_batch(&chunk.longs, levels, None)?,
-                Type::Double => column
-                    .typed::<DoubleType>()
-                    .write_batch(&chunk.doubles, levels, None)?,
-                Type::String | Type::Binary => {
-                    column
-                        .typed::<ByteArrayType>()
-                        .write_batch(&chunk.bytes, levels, None)?
-                }
-            };
-            column.close()?;
+            extremes.add(&chunk);
+            chunk.write(count, field.ty, column)?;
         }
         group.close()?;
         total += count as u64;
@@ -172,23 +144,51 @@ pub(crate) fn write(
 }
 
 fn schema(fields: &[Field]) -> Result<Arc<Schema>> {
-    let columns = fields.iter().zip(1..).map(|(field, id)| {
-        let (physical, meaning) = match field.ty {
-            Type::Long => (Physical::INT64, ConvertedType::NONE),
-            Type::Double => (Physical::DOUBLE, ConvertedType::NONE),
-            Type::String => (Physical::BYTE_ARRAY, ConvertedType::UTF8),
-            Type::Binary => (Physical::BYTE_ARRAY, ConvertedType::NONE),
-        };
-        let column = Schema::primitive_type_builder(&field.name, physical).with_converted_type(meaning);
-        column
-            .with_repetition(Repetition::OPTIONAL)
-            .with_id(Some(id))
-            .build()
-            .map(Arc::new)
-    });
+    let columns = fields
+        .iter()
+        .zip(1..)
+        .map(|(field, id)| column(field, id).map(Arc::new));
     let columns = columns.collect::<std::result::Result<_, _>>()?;
     Ok(Schema::group_type_builder("table")
         .with_fields(columns)
         .build()?
         .into())
+}
+
+fn column(Field { name, ty, .. }: &Field, id: i32) -> parquet::errors::Result<Schema> {
+    let of = |physical| Schema::primitive_type_builder(name, physical);
+    let with = |physical, meaning| of(physical).with_logical_type(Some(meaning));
+    let column = match *ty {
+        Type::Long => of(Physical::INT64),
+        Type::Double => of(Physical::DOUBLE),
+        Type::String => with(Physical::BYTE_ARRAY, LogicalType::String),
+        Type::Binary => of(Physical::BYTE_ARRAY),
+        Type::Boolean => of(Physical::BOOLEAN),
+        Type::Date => with(Physical::INT32, LogicalType::Date),
+        Type::Timestamp | Type::Timestamptz => with(
+            Physical::INT64,
+            LogicalType::timestamp(*ty == Type::Timestamptz, TimeUnit::MICROS),
+        ),
+        Type::Decimal(digits, scale) => {
+            with(Physical::INT64, LogicalType::decimal(scale.into(), digits.into()))
+                .with_precision(digits.into())
+                .with_scale(scale.into())
+        }
+        Type::Vector => {
+            let element = Schema::primitive_type_builder("element", Physical::FLOAT)
+                .with_repetition(Repetition::REQUIRED);
+            let element = element.with_id(Some(ELEMENT_IDS + id)).build()?;
+            let list = Schema::group_type_builder("list").with_repetition(Repetition::REPEATED);
+            return Schema::group_type_builder(name)
+                .with_logical_type(Some(LogicalType::List))
+                .with_repetition(Repetition::OPTIONAL)
+                .with_fields(vec![list.with_fields(vec![element.into()]).build()?.into()])
+                .with_id(Some(id))
+                .build();
+        }
+    };
+    column
+        .with_repetition(Repetition::OPTIONAL)
+        .with_id(Some(id))
+        .build()
 }
