@@ -109,7 +109,7 @@ async fn mcp_schemas_suit_strict_hosts_and_null_is_no_argument() {
     let header = ("authorization", bearer.as_str());
     let (_, listed) = send(&url, header, "tools/list", json!({})).await;
     let tools = listed["result"]["tools"].as_array().expect("tools");
-    assert_eq!(tools.len(), 6);
+    assert_eq!(tools.len(), 10);
     for tool in tools {
         let (schema, mut arguments) = (&tool["inputSchema"], json!({}));
         for (name, property) in schema["properties"].as_object().expect("properties") {
@@ -124,9 +124,12 @@ async fn mcp_schemas_suit_strict_hosts_and_null_is_no_argument() {
                 (true, _) => json!("t"),
             };
         }
-        let params = json!({"name": tool["name"], "arguments": arguments});
-        let (_, reply) = send(&url, header, "tools/call", params).await;
-        assert_eq!(reply["result"]["isError"], false, "{reply}");
+        // The others need more than a plain table, and have tests of their own.
+        if schema["required"].get(1).is_none() && tool["name"] != "create_branch" {
+            let params = json!({"name": tool["name"], "arguments": arguments});
+            let (_, reply) = send(&url, header, "tools/call", params).await;
+            assert_eq!(reply["result"]["isError"], false, "{reply}");
+        }
     }
     let arguments = json!({"sql": "VALUES (?, ?), (3, 4)", "args": [1, null], "limit": 1.0});
     let (_, reply) = send(
@@ -227,5 +230,48 @@ async fn a_foreign_web_page_gets_nothing_from_a_server_without_tokens() {
             .0,
         403
     );
+    running.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mcp_branches_and_reads_the_past_only_with_the_right_to() {
+    let (_dir, running, writer) = start("mcp: {allow_writes: true}").await;
+    running
+        .run("app", "INSERT INTO t VALUES ('old')")
+        .await
+        .expect("inserts");
+    let name = "app".parse().expect("a name");
+    let version = running.client.get_database(&name).await.expect("exists").version;
+    running
+        .run("app", "UPDATE t SET v = 'new'")
+        .await
+        .expect("updates");
+    let call = async |token: &str, tool: &str, arguments: Value| {
+        let url = format!("{}/app/mcp", running.url());
+        let params = json!({"name": tool, "arguments": arguments});
+        let (_, mut reply) = send(
+            &url,
+            ("authorization", &format!("Bearer {token}")),
+            "tools/call",
+            params,
+        )
+        .await;
+        reply["result"].take()
+    };
+    let past = json!({"sql": "SELECT v FROM t", "at": format!("v{version}")});
+    let branch = json!({"name": "trial", "at": format!("v{version}"), "hours": null});
+    for token in [writer.as_str(), READER] {
+        assert_eq!(call(token, "query_past", past.clone()).await["isError"], true);
+        assert_eq!(
+            call(token, "create_branch", branch.clone()).await["isError"],
+            true
+        );
+    }
+    let reply = call(ADMIN, "query_past", past).await;
+    assert_eq!(reply["structuredContent"]["rows"], json!([["old"]]), "{reply}");
+    let reply = call(ADMIN, "create_branch", branch).await;
+    assert_eq!(reply["structuredContent"]["endpoint"], "/trial/mcp", "{reply}");
+    let rows = running.run("trial", "SELECT * FROM t WHERE v = 'old'").await;
+    assert_eq!(rows.expect("rows").len(), 1);
     running.stop().await;
 }

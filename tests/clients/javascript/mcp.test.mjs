@@ -19,7 +19,7 @@ async function assistant(t, options) {
         const result = await client.callTool({ name, arguments: args });
         return result.isError ? result.content[0].text : result.structuredContent;
     };
-    return { client, call };
+    return { client, call, db };
 }
 
 for (const mode of ["legacy", "auto"]) {
@@ -28,7 +28,7 @@ for (const mode of ["legacy", "auto"]) {
         const { tools } = await client.listTools();
         assert.deepEqual(
             tools.map((tool) => tool.name),
-            ["list_tables", "describe_schema", "query", "explain", "summarize_table"],
+            ["list_tables", "describe_schema", "query", "explain", "summarize_table", "search_vectors", "search_text", "query_past"],
         );
         assert.ok(tools.every((tool) => tool.annotations.readOnlyHint));
         const sql = 'SELECT * FROM "the users" WHERE id > ? ORDER BY id DESC;';
@@ -54,6 +54,42 @@ test("the tools describe the schema, a plan and a table", async (t) => {
     assert.equal(summary.row_count, 3);
     assert.deepEqual(summary.columns[1], { name: "name", type: "TEXT", nulls: 1, distinct: 2, min: "Ada", max: "Bo" });
     assert.deepEqual(summary.first_rows[0], [1, "Ada"]);
+});
+
+test("resources and prompts carry the schema", async (t) => {
+    const { client } = await assistant(t);
+    const { resources } = await client.listResources();
+    assert.deepEqual(resources.map((resource) => resource.name), ["schema", "notes", "the users"]);
+    const [schema] = (await client.readResource({ uri: resources[0].uri })).contents;
+    assert.match(schema.text, /CREATE INDEX by_name/);
+    const [table] = (await client.readResource({ uri: resources[2].uri })).contents;
+    assert.equal(JSON.parse(table.text).row_count, 3);
+    await assert.rejects(client.readResource({ uri: "orion://tables/absent" }), /no resource/);
+    assert.deepEqual((await client.listPrompts()).prompts.map((prompt) => prompt.name), ["explore", "ask", "tune"]);
+    const { messages } = await client.getPrompt({ name: "ask", arguments: { question: "Who is first?" } });
+    assert.equal(messages[0].content.resource.text, schema.text);
+    assert.match(messages[1].content.text, /Who is first\?$/);
+    await assert.rejects(client.getPrompt({ name: "ask" }), /question/);
+});
+
+test("the tools search vectors and text", async (t) => {
+    const { call, db } = await assistant(t);
+    await db.executeMultiple(`
+        INSERT INTO notes VALUES ('green tea'), ('black coffee, no "sugar"');
+        CREATE TABLE doc (title TEXT, e F32_BLOB(2));
+        INSERT INTO doc VALUES ('far', vector32('[9, 0]')), ('near', vector32('[1, 1]')), ('none', NULL)`);
+    const search = async (more) => {
+        const { rows } = await call("search_vectors", { table: "doc", column: "e", vector: [1, 0], ...more });
+        return rows.map(([, title]) => title);
+    };
+    assert.deepEqual(await search(), ["far", "near"]);
+    await db.execute("CREATE INDEX \"it's\" ON doc (libsql_vector_idx(e, 'type=ivf', 'metric=l2'))");
+    assert.deepEqual(await search(), ["near", "far"]);
+    assert.deepEqual(await search({ where: "title != 'near'", limit: 1 }), ["far"]);
+    assert.match(await call("search_vectors", { table: "doc", column: "e", vector: [1] }), /dimensions/);
+    const { rows } = await call("search_text", { table: "notes", text: 'NOT "sugar' });
+    assert.deepEqual(rows.map(([rowid]) => rowid), [2]);
+    assert.match(await call("search_text", { table: "doc", text: "tea" }), /not a full-text table/);
 });
 
 test("results are bounded, and errors name their cause", async (t) => {

@@ -1,13 +1,15 @@
 //! The SQL behind each tool, and its result as JSON that is small enough for a model's context.
 //!
-//! INVARIANT: only [`Database::execute`] can write. Everything else is one statement in a read-only
+//! INVARIANT: only [`Database::execute`] and [`Database::branch`] write. Everything else is one statement in a read-only
 //! transaction, which the storage layer enforces. Tested by `mcp_writes_only_if_server_and_token_allow_it`.
 
+use orion_api::admin::{CreateDatabase, JobPhase, OperationId, RestoreSource, StartRestore};
 use orion_api::client::{self, Client, SqlOptions};
 use orion_api::hrana::{Batch, Condition, PipelineRequest, Plain, Request, Statement, StatementResult, Step};
-use orion_api::{Kind, Value};
+use orion_api::{DatabaseName, Kind, Moment, Value};
 use orion_sqlite::sql::{quoted, words};
 use serde_json::{Value as Json, json};
+use std::time::Duration;
 
 pub(crate) const ROWS_DEFAULT: usize = 100;
 const ROWS_MAX: usize = 1000;
@@ -23,6 +25,9 @@ const SUMMARY_ROWS: usize = 100_000;
 
 /// The columns whose statistics one query computes.
 const SUMMARY_COLUMNS: usize = 100;
+
+/// The pause between two requests for the state of a new branch.
+const POLL: Duration = Duration::from_millis(100);
 
 /// The tables and views of the application, without those of SQLite, of its modules and of the server.
 const TABLES: &str = concat!(
@@ -42,6 +47,12 @@ pub(crate) enum Error {
     Limit,
     #[error("no such table: {0}")]
     NoSuchTable(String),
+    #[error("the table {0} has no column {1}")]
+    NoSuchColumn(String, String),
+    #[error("{0} is not a full-text table of FTS5; use query with LIKE instead")]
+    NoTextIndex(String),
+    #[error("{0}")]
+    Refused(String),
     #[error("this server allows no writes through MCP; its setting is mcp.allow_writes")]
     WritesDisabled,
     #[error("a transaction cannot span several calls; each statement is committed at once")]
@@ -88,7 +99,6 @@ impl Database {
     }
 
     pub(crate) async fn query(&self, sql: &str, args: Vec<Value>, limit: usize) -> Result<Json, Error> {
-        let limit = limit.min(ROWS_MAX);
         let inner = sql.trim_end_matches(|c: char| c == ';' || c.is_whitespace());
         let limited = format!("SELECT * FROM ({inner}\n) LIMIT {}", limit + 1);
         let result = match self.read(&limited, args.clone()).await {
@@ -153,7 +163,59 @@ impl Database {
         Ok(reply)
     }
 
-    async fn read(&self, sql: &str, args: Vec<Value>) -> Result<StatementResult, client::Error> {
+    /// The name of the database, without the moment that the endpoint's URL may have.
+    fn name(&self) -> &str {
+        Moment::split(self.0.database().unwrap_or_default()).0
+    }
+
+    /// The database at an earlier time or version.
+    pub(crate) fn at(&self, moment: &str) -> Result<Database, Error> {
+        Ok(Database(self.0.with_database(&format!(
+            "{}@{}",
+            self.name(),
+            moment_of(moment)?
+        ))))
+    }
+
+    /// Creates a branch, which is dropped after `lifetime`. The admin API checks the token.
+    pub(crate) async fn branch(
+        &self,
+        name: DatabaseName,
+        at: Option<&str>,
+        lifetime: Duration,
+    ) -> Result<Json, Error> {
+        let at = at.or(Moment::split(self.0.database().unwrap_or_default()).1);
+        let at = at.map(moment_of).transpose()?;
+        let parent = self
+            .name()
+            .parse::<DatabaseName>()
+            .map_err(|why| Error::Refused(why.to_string()))?;
+        let request = StartRestore {
+            database: CreateDatabase {
+                idempotency_key: Some(OperationId::new_v4().to_string()),
+                ..CreateDatabase::named(name.clone())
+            },
+            source: RestoreSource::Name(parent),
+            time_ms: at.and_then(Moment::time_ms),
+            version: at.and_then(Moment::version),
+            copy: false,
+            ttl_ms: Some(lifetime.as_millis() as u64),
+        };
+        loop {
+            let job = self.0.restore(&request).await?;
+            match job.error {
+                Some(error) => return Err(Error::Refused(error.message)),
+                None if job.phase == JobPhase::Completed => {
+                    return Ok(
+                        json!({"database": name, "version": job.version, "endpoint": format!("/{name}/mcp")}),
+                    );
+                }
+                None => tokio::time::sleep(POLL).await,
+            }
+        }
+    }
+
+    pub(crate) async fn read(&self, sql: &str, args: Vec<Value>) -> Result<StatementResult, client::Error> {
         let steps = [
             (None, Statement::new("BEGIN TRANSACTION READONLY")),
             (Some(Condition::Ok(0)), Statement::new(sql).with_args(args)),
@@ -172,7 +234,20 @@ impl Database {
     }
 }
 
-fn grid(result: &StatementResult, limit: usize) -> Json {
+fn moment_of(text: &str) -> Result<Moment, Error> {
+    Moment::parse_relative(text).map_err(|why| Error::Refused(why.to_string()))
+}
+
+/// Reads a number of rows. Some hosts write every number with a fraction.
+pub(crate) fn limit(given: Option<f64>, default: usize) -> Result<usize, Error> {
+    match given {
+        None => Ok(default),
+        Some(limit) if limit >= 0.0 && limit.fract() == 0.0 => Ok(ROWS_MAX.min(limit as usize)),
+        Some(_) => Err(Error::Limit),
+    }
+}
+
+pub(crate) fn grid(result: &StatementResult, limit: usize) -> Json {
     let mut bytes = 0;
     let rows = result
         .rows

@@ -1,9 +1,11 @@
 //! `/{database}/mcp`: the Model Context Protocol over streamable HTTP, for AI assistants.
 //!
-//! The endpoint keeps no sessions, so any node can answer any request. Its `tools` are ordinary SQL requests
-//! with the caller's token, which `database` sends to this server.
+//! The endpoint keeps no sessions, so any node can answer any request. Its `tools`, and the resources and
+//! prompts of its `context`, are ordinary requests with the caller's token, which `database` sends to this server.
 
+mod context;
 mod database;
+mod search;
 mod tools;
 
 use database::Database;
