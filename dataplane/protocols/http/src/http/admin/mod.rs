@@ -82,8 +82,11 @@ pub(super) fn deletes_by_name(method: &Method, uri: &Uri) -> bool {
     path.starts_with("/objects/") || (path.starts_with("/databases/") && !has_id())
 }
 
-async fn openapi() -> Json<utoipa::openapi::OpenApi> {
-    Json(document())
+async fn openapi() -> impl IntoResponse {
+    (
+        [(http::header::CONTENT_TYPE, "application/json")],
+        openapi::CHECKED_IN,
+    )
 }
 
 fn parse_name(name: &str) -> Result<DatabaseName, Error> {

@@ -1,15 +1,18 @@
-//! The OpenAPI document, generated from the handlers and types.
+//! The OpenAPI document. Its admin routes are generated from the handlers and types. Its data routes are written
+//! in `dataplane/api/data-routes.yaml`, which `tests/openapi` compares with a server.
 
 use utoipa::openapi::path::{Parameter, ParameterBuilder, ParameterIn};
 use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityScheme};
 use utoipa::openapi::{Object, Required, Type};
 use utoipa::{Modify, OpenApi};
 
+pub(super) const CHECKED_IN: &str = include_str!("../../../../../api/openapi.json");
+
 #[derive(OpenApi)]
 #[openapi(
     info(
-        title = "Orion admin API",
-        description = "Manages the databases, groups and nodes of Orion's data plane. Errors have the form `{\"error\", \"message\", \"code\"}`. In addition to the listed responses, every operation returns 400 for a malformed path or body. If authentication is enabled, it returns 401 or 403 unless the request has an admin token, or the token of a provisioner that may make it.",
+        title = "Orion API",
+        description = "The routes under `/{database}` read and change data. Those under `/_orion/v1` are the admin API, which manages databases, groups and nodes. Errors have the form `{\"error\", \"message\", \"code\"}`. In addition to the listed responses, every admin operation returns 400 for a malformed path or body. If authentication is enabled, it returns 401 or 403 unless the request has an admin token, or the token of a provisioner that may make it.",
         license(name = "Apache-2.0", identifier = "Apache-2.0"),
         contact()
     ),
@@ -40,7 +43,7 @@ impl Modify for Token {
     }
 }
 
-/// The document of this release.
+/// The admin API's part of the document.
 pub fn document() -> utoipa::openapi::OpenApi {
     let mut table = super::operations::Document::openapi();
     for (path, item) in &mut table.paths.paths {
@@ -78,6 +81,27 @@ mod tests {
     use serde_json::Value;
     use std::path::Path;
 
+    fn merge(into: &mut Value, from: Value) {
+        match (into, from) {
+            (Value::Object(into), Value::Object(from)) => {
+                for (key, value) in from {
+                    merge(into.entry(key).or_insert(Value::Null), value);
+                }
+            }
+            (Value::Array(into), Value::Array(from)) => into.extend(from),
+            (into, from) => assert_eq!(std::mem::replace(into, from), Value::Null, "defined twice"),
+        }
+    }
+
+    fn whole_document() -> Value {
+        let mut document = serde_json::to_value(super::document()).expect("serializable");
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../api/data-routes.yaml");
+        let data_routes = std::fs::read_to_string(path).expect("dataplane/api/data-routes.yaml");
+        merge(&mut document, serde_saphyr::from_str(&data_routes).expect("YAML"));
+        document.sort_all_objects();
+        document
+    }
+
     /// OpenAPI 3.1, 4.8.17 requires it, and utoipa does not.
     #[test]
     fn each_response_is_described() {
@@ -101,7 +125,7 @@ mod tests {
     #[test]
     fn the_checked_in_document_matches_the_handlers() {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../api/openapi.json");
-        let made = super::document().to_pretty_json().expect("serializable") + "\n";
+        let made = serde_json::to_string_pretty(&whole_document()).expect("serializable") + "\n";
         if std::env::var_os("ORION_UPDATE_GOLDEN").is_some() {
             std::fs::write(&path, &made).expect("writable");
         }
