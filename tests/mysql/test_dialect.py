@@ -1,9 +1,11 @@
 """The dialect against a real MySQL, and that server's dumps."""
 
+import json
 import os
 import pathlib
 import subprocess
 import types
+from decimal import Decimal
 
 import compare
 import pymysql
@@ -126,3 +128,15 @@ def test_a_dump_loads_and_loads_again(node, mysql, name, dump, shell):
     run(PROGRAMS / "mysql", mysql, text=run(PROGRAMS / "mysqldump", node.mysql, "--single-transaction"))
     assert rows(ours) == rows(theirs)
     assert definitions(theirs) == declared
+
+
+def test_a_query_reads_the_past_beside_its_transaction(node, name):
+    server = compare.Server(node.mysql, name)
+    for sql in ["CREATE TABLE t (n INT, gone DECIMAL(4, 2))", "INSERT INTO t VALUES (1, 2.5)"]:
+        server.ask(sql)
+    version = json.loads(node.db("get", name, "-o", "json").stdout)["version"]
+    for sql in ["ALTER TABLE t DROP gone", "BEGIN", "INSERT INTO t VALUES (2)"]:
+        assert server.ask(sql).error is None
+    assert server.ask(f"SELECT * FROM t FOR SYSTEM_TIME AS OF 'v{version}' WHERE n = 1").rows == [("1", Decimal("2.50"))]
+    assert server.ask("SELECT * FROM t FOR SYSTEM_TIME AS OF 'v999'").error is not None
+    assert server.ask("SELECT * FROM t").rows == [("1",), ("2",)]

@@ -232,6 +232,19 @@ impl Numbers {
         )?;
         counter(
             encoder,
+            "orion_sql_vector_index_searches",
+            "Searches for the nearest vectors that an approximate index has answered",
+            orion_sqlite::sql::INDEXED_VECTOR_SEARCHES.load(Relaxed),
+        )?;
+        counter(
+            encoder,
+            "orion_sql_vector_scans",
+            "Searches in a vector index that have read the table, because the index is exact or small, or the \
+             filter is selective",
+            orion_sqlite::sql::VECTOR_SCANS.load(Relaxed),
+        )?;
+        counter(
+            encoder,
             "orion_sql_heavy_tasks",
             "Statements that used so much CPU time that they were classed as heavy and throttled",
             node.threads.throttled_tasks(),

@@ -52,7 +52,7 @@ pub(super) fn shared_state(
     let sessions = Arc::new(Sessions {
         databases: Arc::clone(&node.databases),
         directory: fleet.map(|fleet| Arc::clone(&fleet.directory)),
-        service: Service::new(node.id(), streams, replies),
+        service: Service::new(node.id(), streams, replies).with_views(Arc::clone(&node.databases)),
         auth: SharedAuth::new(config.auth.clone()),
         bodies: MemoryPool::new(config.http.body_bytes_total, largest_body, MEMORY_WAIT),
         requests: ConnectionPermits::new(usize::MAX, connections_max - connections_max / 4),

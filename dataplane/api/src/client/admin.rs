@@ -69,6 +69,17 @@ impl Client {
         self.download(url, take).await
     }
 
+    /// Like [`Client::copy_database`], for an earlier state.
+    pub async fn copy_earlier_state(
+        &self,
+        name: &DatabaseName,
+        moment: crate::Moment,
+        take: impl FnMut(Bytes) -> std::io::Result<()>,
+    ) -> Result<(), Error> {
+        let url = self.admin_url(&format!("/databases/{name}/states/{moment}/file"));
+        self.download(url, take).await
+    }
+
     /// Like [`Client::change_database`], but only if the database has this id.
     pub async fn change_database_by_id(
         &self,

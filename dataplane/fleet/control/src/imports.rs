@@ -158,8 +158,9 @@ impl Imports {
         // A stop of the node drops this future, and must end the check too.
         let _ends_check = upload.cancel.clone().drop_guard();
         let is_cancelled = move || cancel.is_cancelled();
+        let format_level = job.hosted.group.catalog.format_level();
         let checked = durable::run_blocking(move || {
-            LocalFile::Private(&file).convert_vector_indexes(is_cancelled.clone())?;
+            LocalFile::Private(&file).convert_vector_indexes(format_level, is_cancelled.clone())?;
             LocalFile::Private(&file).check(is_cancelled)
         })
         .await;

@@ -76,12 +76,12 @@ pub(crate) struct Executor {
     pub depth: usize,
     /// The time of `now()`, in microseconds.
     pub began_at: Option<i64>,
-    transaction: Option<Transaction>,
+    pub transaction: Option<Transaction>,
     last_insert_rowid: i64,
 }
 
 #[derive(Default)]
-struct Transaction {
+pub(crate) struct Transaction {
     is_explicit: bool,
     sqlite: orion_sql_executor::Transaction,
     /// Whether SQLite was told to take the write lock.

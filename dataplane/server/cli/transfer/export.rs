@@ -7,6 +7,7 @@ use crate::cli::selection::{Selection, was_dropped};
 use anyhow::{Context, bail, ensure};
 use indicatif::ProgressBar;
 use k8s_openapi::jiff::Timestamp;
+use orion_api::Moment;
 use orion_api::client::Client;
 use orion_api::{DatabaseName, Kind};
 use orion_core::durable::{folder_of, sync_name};
@@ -18,9 +19,10 @@ use std::path::{Path, PathBuf};
 /// What to export, and where to.
 #[derive(Clone, Debug, clap::Args)]
 pub(in crate::cli) struct Export {
-    /// The name of the database.
-    #[arg(required_unless_present = "all")]
-    name: Option<DatabaseName>,
+    /// The name of the database. For an earlier state as an SQLite file, add @ and a time or a version, as in
+    /// shop@-10m.
+    #[arg(required_unless_present = "all", value_parser = State::parse)]
+    name: Option<State>,
     /// The file to create, or the s3://, gs:// or az:// URL of the object to create. It must not exist. For Parquet and
     /// Iceberg, this is the directory or the prefix of the datasets.
     #[arg(required_unless_present = "all")]
@@ -37,6 +39,30 @@ pub(in crate::cli) struct Export {
     selection: Selection,
     #[command(flatten)]
     datasets: formats::Options,
+}
+
+/// A database at present, or at an earlier moment.
+#[derive(Clone, Debug)]
+pub(super) struct State {
+    name: DatabaseName,
+    moment: Option<Moment>,
+}
+
+impl State {
+    fn parse(text: &str) -> anyhow::Result<State> {
+        let (name, moment) = Moment::split(text);
+        Ok(State {
+            name: name.parse()?,
+            moment: moment.map(Moment::parse_relative).transpose()?,
+        })
+    }
+
+    pub(super) fn present(name: &DatabaseName) -> State {
+        State {
+            name: name.clone(),
+            moment: None,
+        }
+    }
 }
 
 /// The target of an export exists.
@@ -71,7 +97,12 @@ pub(in crate::cli) async fn export(client: &Client, options: &Export) -> anyhow:
                 dated(prefix, Timestamp::now())?.into(),
                 unless_interrupted(signals, options.selection.list(client)).await?,
             ),
-            (None, Some(name), Some(path)) => (path.clone(), vec![client.get_database(name).await?]),
+            (None, Some(State { name, moment: None }), Some(path)) => {
+                (path.clone(), vec![client.get_database(name).await?])
+            }
+            (None, Some(_), Some(_)) => {
+                bail!("a dataset mirrors the present\nhelp: export a branch of the earlier state")
+            }
             _ => bail!("name a database and a directory, or pass --all"),
         };
         return super::datasets::export(client, &databases, &place, (format, &options.datasets), signals)
@@ -139,8 +170,8 @@ async fn export_all(
     for name in all.iter().map(|database| &database.name) {
         let file = format!("{name}.db");
         let outcome = match &objects {
-            Some(objects) => to_object(client, name, &objects.child(&file), signals).await,
-            None => to_file(client, name, &folder.join(&file), signals).await,
+            Some(objects) => to_object(client, &State::present(name), &objects.child(&file), signals).await,
+            None => to_file(client, &State::present(name), &folder.join(&file), signals).await,
         };
         match outcome {
             Ok(()) => exported += 1,
@@ -182,7 +213,7 @@ fn dated(prefix: &str, now: Timestamp) -> anyhow::Result<String> {
 /// The snapshot goes through a temporary file, so that a slow upload does not keep it open on the server.
 async fn to_object(
     client: &Client,
-    name: &DatabaseName,
+    name: &State,
     object: &Object,
     signals: &mut Signals,
 ) -> anyhow::Result<()> {
@@ -201,12 +232,7 @@ async fn to_object(
 }
 
 /// Writes one version of a database to a new file. The file gets its name only when it is complete.
-async fn to_file(
-    client: &Client,
-    name: &DatabaseName,
-    path: &Path,
-    signals: &mut Signals,
-) -> anyhow::Result<()> {
+async fn to_file(client: &Client, name: &State, path: &Path, signals: &mut Signals) -> anyhow::Result<()> {
     ensure!(!path.exists(), Exists(path.display().to_string()));
     // INVARIANT: no stale journal is next to the new file. SQLite would apply it, and so write pages of an
     // old database into the export. Tested by `nothing_is_exported_beside_the_journal_of_another_file`.
@@ -230,21 +256,26 @@ async fn to_file(
     Ok(())
 }
 
-async fn download(client: &Client, name: &DatabaseName, file: &File) -> anyhow::Result<()> {
+async fn download(client: &Client, name: &State, file: &File) -> anyhow::Result<()> {
     download_with(client, name, file, byte_progress("exporting", None)).await
 }
 
 pub(super) async fn download_with(
     client: &Client,
-    name: &DatabaseName,
+    State { name, moment }: &State,
     file: &File,
     progress: ProgressBar,
 ) -> anyhow::Result<()> {
-    if !progress.is_hidden() {
+    if !progress.is_hidden() && moment.is_none() {
         show_total(&progress, client.get_database(name).await?.size_bytes);
     }
     let mut file = progress.wrap_write(file);
-    match client.copy_database(name, |piece| file.write_all(&piece)).await {
+    let take = |piece: bytes::Bytes| file.write_all(&piece);
+    let copied = match moment {
+        Some(moment) => client.copy_earlier_state(name, *moment, take).await,
+        None => client.copy_database(name, take).await,
+    };
+    match copied {
         // The usual hint about an unknown outcome makes no sense for a read.
         Err(error) if error.kind() == Kind::CommitUnknown => {
             bail!(

@@ -146,6 +146,7 @@ impl<D: Databases> Sessions<D> {
         (options.access, options.purpose) = (access, purpose);
         options.admission = Admission::Token { keys, recheck };
         options.rights = grant.rights().cloned();
+        options.may_read_past = grant.may_read_past();
         options.audit = current::audit_of_writes(&name, token.filter(|_| self.auth.needs_tokens()));
         if grant.is_admin() {
             options.view_scope = ViewScope::Node;

@@ -14,7 +14,7 @@ use orion_api::admin::{
     RepairOperation, RequestGrant, RestoreInPlace, Standby, StandbyList, StartImport, StartMove,
     StartPromotion, StartRestore, Token, TransferRequest, Usage, WriteActivity,
 };
-use orion_api::{Code, DatabaseId, DatabaseName, GroupName, NodeId};
+use orion_api::{Code, DatabaseId, DatabaseName, GroupName, Moment, NodeId};
 use orion_session::auth::Provisioner;
 use serde_json::Value;
 
@@ -38,6 +38,13 @@ pub trait Admin: Send + Sync + 'static {
     async fn checksum(&self, name: DatabaseName) -> Result<DatabaseChecksum, Error>;
     /// Returns a snapshot of the database as an SQLite file. The group's leader provides it.
     async fn copy_database(&self, name: DatabaseName) -> Result<Copy, Error>;
+    /// The same for an earlier state.
+    async fn copy_earlier_state(&self, _name: DatabaseName, _moment: Moment) -> Result<Copy, Error> {
+        Err(Error::new(
+            Code::InvalidRequest,
+            "this server keeps no earlier states",
+        ))
+    }
     /// Applies `change` and returns the database. If `id` is given, the database must have that id.
     async fn change_database(
         &self,

@@ -11,6 +11,7 @@
 mod error;
 mod limits;
 mod memory;
+mod past;
 pub mod routines;
 mod schemas;
 mod stream;
@@ -19,6 +20,7 @@ mod transaction;
 pub use error::{Error, state};
 pub use limits::Limits;
 pub use memory::{Charge, Memory};
+pub use past::Present;
 pub use schemas::{Belief, Caches, Translation};
 pub use stream::{Options, Stream};
 pub use transaction::{Savepoint, Transaction};

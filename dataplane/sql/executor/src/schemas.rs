@@ -105,6 +105,18 @@ impl<C> Belief<C> {
         }
     }
 
+    pub(crate) fn database(&self) -> &str {
+        &self.database
+    }
+
+    /// A belief about an earlier state. It has no schema until the token has been allowed to read one.
+    pub(crate) fn of_state(&self, name: &str) -> Belief<C> {
+        Belief {
+            schema: None,
+            ..Belief::new(Arc::clone(&self.caches), name, self.limits.clone())
+        }
+    }
+
     /// The limits of its translations.
     pub fn limits(&self) -> &Limits {
         &self.limits

@@ -67,6 +67,19 @@ impl Stream {
         &self.session
     }
 
+    /// Replaces the session, the baton and whether the stream is pinned, and returns the old ones.
+    pub(crate) fn exchange(
+        &mut self,
+        (session, baton, is_pinned): (Session, Option<String>, bool),
+    ) -> (Session, Option<String>, bool) {
+        use std::mem::replace;
+        (
+            replace(&mut self.session, session),
+            replace(&mut self.baton, baton),
+            replace(&mut self.is_pinned, is_pinned),
+        )
+    }
+
     /// Completes when the client cancels the running statement.
     pub async fn cancelled(&self) {
         self.registration.cancelled.notified().await;

@@ -54,6 +54,8 @@ async fn queries_at_twenty_times_equal_the_history_over_hrana_and_postgres() {
             *expected,
             "{version}"
         );
+        let as_of = format!("SELECT * FROM ({DIGEST}) FOR SYSTEM_TIME AS OF 'v{version}'");
+        assert_eq!(site.sql("app", &as_of).await.expect("read"), *expected, "{as_of}");
         let (mut postgres, Value::Text(text)) = (Postgres::start(port, &view).await, expected) else {
             panic!("{expected:?}");
         };
@@ -71,6 +73,22 @@ async fn queries_at_twenty_times_equal_the_history_over_hrana_and_postgres() {
         ("app@-10m", DIGEST, "relative time"),
         ("app@2020-01-01T00:00:00Z", DIGEST, "choose a time from"),
         ("app@noon", DIGEST, "time zone"),
+        (
+            "app",
+            "SELECT 1 FROM t FOR SYSTEM_TIME AS OF 'v99999'",
+            "no version 99999",
+        ),
+        ("app", "DELETE FROM t FOR SYSTEM_TIME AS OF 'v5'", "only a query"),
+        (
+            "app",
+            "WITH x AS (SELECT 1 FROM t FOR SYSTEM_TIME AS OF 'v5') DELETE FROM t",
+            "read-only",
+        ),
+        (
+            "app@v6",
+            "SELECT 1 FROM t FOR SYSTEM_TIME AS OF 'v5'",
+            "no past of its own",
+        ),
     ] {
         let refused = site.sql(view, sql).await.expect_err(view).to_string();
         assert!(refused.contains(why), "{view}: {refused}");
@@ -98,13 +116,14 @@ async fn the_past_needs_the_claim_history_and_todays_keys_and_views_are_limited(
     site.create("app", 1).await;
     let read = async |node: usize, token: String| {
         let client = Client::new(&site.nodes[node].url, Some(&token)).expect("a client");
-        let count = value(
-            &client.with_database("app@v2"),
-            "SELECT count(*) FROM t",
-            &SqlOptions::default(),
-        )
-        .await;
-        count.map_err(|error| error.code())
+        let count = async |database, sql| {
+            let count = value(&client.with_database(database), sql, &SqlOptions::default()).await;
+            count.map_err(|error| error.code())
+        };
+        let by_name = count("app@v2", "SELECT count(*) FROM t").await;
+        let by_clause = count("app", "SELECT count(*) FROM t FOR SYSTEM_TIME AS OF 'v2'").await;
+        assert_eq!(by_name, by_clause);
+        by_name
     };
     for _ in 0..33 {
         site.insert("app", 1).await;

@@ -188,6 +188,45 @@ impl NodeAdmin {
         }
     }
 
+    /// The pages of a database at present, or at an earlier moment.
+    async fn copy(&self, name: DatabaseName, moment: Option<orion_api::Moment>) -> Result<Copy, Error> {
+        let turn = Arc::clone(&self.copies).acquire_owned();
+        let Ok(Ok(turn)) = tokio::time::timeout(COPY_WAIT, turn).await else {
+            let message = format!(
+                "this node is already running {COPIES_AT_ONCE} exports; try again when one has finished"
+            );
+            return Err(Error::new(Code::Overloaded, message));
+        };
+        let (walk, bytes) = match self
+            .node
+            .copy_of_standby(name.as_str())
+            .filter(|_| moment.is_none())
+        {
+            Some(copy) => copy,
+            None => {
+                self.find_in_all_groups(&name).await?;
+                let copied = self.node.copy(name.as_str()).await;
+                let present = copied.map_err(|why| self.error_in_its_group(&name, None, why))?;
+                match moment {
+                    Some(moment) => self.node.databases.copy_view(name.as_str(), moment).await?,
+                    None => present,
+                }
+            }
+        };
+        let pages = stream::try_unfold((walk, turn), |(mut walk, turn)| async move {
+            let some = walk.next(|_, image| image).await.map_err(io::Error::other)?;
+            Ok::<_, io::Error>((!some.is_empty()).then(|| (Bytes::from(some.concat()), (walk, turn))))
+        });
+        // The reply has started, so the client sees only a truncated body. Log the cause here.
+        let pages = pages.inspect_err(move |error| {
+            tracing::warn!(database = %name, error = error_chain::text(error), "an export failed before it was complete");
+        });
+        Ok(Copy {
+            bytes,
+            pages: pages.boxed(),
+        })
+    }
+
     /// Among the databases of this name that match `meant`, returns the live one, or else the one dropped
     /// last.
     fn find(&self, name: &DatabaseName, meant: impl Fn(&DatabaseInfo) -> bool) -> Option<DatabaseInfo> {
@@ -478,33 +517,11 @@ impl Admin for NodeAdmin {
     }
 
     async fn copy_database(&self, name: DatabaseName) -> Result<Copy, Error> {
-        let turn = Arc::clone(&self.copies).acquire_owned();
-        let Ok(Ok(turn)) = tokio::time::timeout(COPY_WAIT, turn).await else {
-            let message = format!(
-                "this node is already running {COPIES_AT_ONCE} exports; try again when one has finished"
-            );
-            return Err(Error::new(Code::Overloaded, message));
-        };
-        let (walk, bytes) = match self.node.copy_of_standby(name.as_str()) {
-            Some(copy) => copy,
-            None => {
-                self.find_in_all_groups(&name).await?;
-                let copied = self.node.copy(name.as_str()).await;
-                copied.map_err(|why| self.error_in_its_group(&name, None, why))?
-            }
-        };
-        let pages = stream::try_unfold((walk, turn), |(mut walk, turn)| async move {
-            let some = walk.next(|_, image| image).await.map_err(io::Error::other)?;
-            Ok::<_, io::Error>((!some.is_empty()).then(|| (Bytes::from(some.concat()), (walk, turn))))
-        });
-        // The reply has started, so the client sees only a truncated body. Log the cause here.
-        let pages = pages.inspect_err(move |error| {
-            tracing::warn!(database = %name, error = error_chain::text(error), "an export failed before it was complete");
-        });
-        Ok(Copy {
-            bytes,
-            pages: pages.boxed(),
-        })
+        self.copy(name, None).await
+    }
+
+    async fn copy_earlier_state(&self, name: DatabaseName, moment: orion_api::Moment) -> Result<Copy, Error> {
+        self.copy(name, Some(moment)).await
     }
 
     async fn change_database(

@@ -50,6 +50,8 @@ pub struct RequestOptions {
     pub allowance: Option<Allowance>,
     /// Whether its client can fetch the rows of a large result in parts.
     pub fetches_rows: bool,
+    /// Whether its queries may read earlier states.
+    pub may_read_past: bool,
     /// The token's rights by table, if it has them.
     pub rights: Option<Arc<Rights>>,
     /// Where its writes are reported, if they are audited.
@@ -121,6 +123,7 @@ impl Default for RequestOptions {
             view_scope: ViewScope::Database,
             allowance: None,
             fetches_rows: false,
+            may_read_past: false,
             rights: None,
             audit: None,
             fleet_usage: None,

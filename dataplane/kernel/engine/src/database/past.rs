@@ -10,6 +10,7 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
 use orion_api::{Code, DatabaseId, Epoch, Moment};
 use orion_storage::overlay::Snapshot;
+use orion_storage::overlay::Walk;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
@@ -121,6 +122,13 @@ impl Databases {
             open.entry(key).or_insert_with(start).clone()
         };
         opening.await
+    }
+
+    /// Returns all pages and the size of a database at an earlier moment.
+    pub async fn copy_view(self: &Arc<Self>, name: &str, moment: Moment) -> Result<(Walk, u64), Error> {
+        let view = self.view(&self.find(name)?, moment).await?;
+        let snapshot = view.entry.published.load_full();
+        Ok((Walk::new(&view.group.pages, &snapshot), snapshot.extent.bytes()))
     }
 
     async fn open_view(

@@ -7,7 +7,7 @@ use orion_session::Login;
 use orion_session::cancel::secret_of;
 use orion_sql_compiler::Column;
 use orion_sql_compiler::mysql::{self, Modes};
-use orion_sql_executor::{Belief, Error, Limits, Stream, Translation};
+use orion_sql_executor::{Belief, Error, Limits, Present, Stream, Translation};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -50,6 +50,14 @@ impl Database {
             belief: Belief::new(Arc::clone(&server.caches), &name, limits),
             name,
         })
+    }
+
+    pub fn leave_present(&mut self, moment: &str) -> Result<Present<()>, Error> {
+        Present::leave(&mut self.stream, &mut self.belief, moment)
+    }
+
+    pub fn restore(&mut self, present: Present<()>) {
+        present.restore(&mut self.stream, &mut self.belief);
     }
 
     /// Translates a statement for the schema that the connection last saw.

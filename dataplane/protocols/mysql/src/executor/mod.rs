@@ -200,6 +200,13 @@ impl<'a> Executor<'a> {
     async fn describe(&mut self, prepared: &Prepared) -> Result<Vec<Column>, Error> {
         let (statement, modes) = (&prepared.statement, self.variables.modes());
         match (&prepared.command, self.values(statement, Vec::new())?) {
+            (Command::Sql, values) if let Some((moment, query)) = statement.as_of()? => {
+                let database = selected(&mut self.database)?;
+                let present = database.leave_present(&moment)?;
+                let columns = database.describe(&query.text, modes, &values).await;
+                database.restore(present);
+                columns
+            }
             (Command::Sql | Command::Definition, values) => {
                 selected(&mut self.database)?
                     .describe(&statement.text, modes, &values)
@@ -267,6 +274,9 @@ impl<'a> Executor<'a> {
                 Some(name) if name != self.database() => {
                     Box::pin(self.sql_about(&name, statement, parameters)).await
                 }
+                _ if let Some((moment, query)) = statement.as_of()? => {
+                    Box::pin(self.sql_at(&moment, &query, parameters)).await
+                }
                 _ => self.sql(statement, parameters).await,
             },
             false => Box::pin(self.control(command, parameters)).await,
@@ -300,6 +310,21 @@ impl<'a> Executor<'a> {
         let (database, transaction) = (self.database.replace(other), self.transaction.take());
         let reply = self.sql(statement, parameters).await;
         (self.database, self.transaction) = (database, transaction);
+        reply
+    }
+
+    /// Runs a query on an earlier state, beside the connection's transaction.
+    async fn sql_at(
+        &mut self,
+        moment: &str,
+        query: &Statement,
+        parameters: Vec<Typed>,
+    ) -> Result<Reply, Error> {
+        let present = selected(&mut self.database)?.leave_present(moment)?;
+        let transaction = self.transaction.take();
+        let reply = self.sql(query, parameters).await;
+        self.transaction = transaction;
+        selected(&mut self.database)?.restore(present);
         reply
     }
 

@@ -6,6 +6,7 @@
 mod cursors;
 mod named;
 mod numbers;
+mod past;
 mod postponed;
 mod routines;
 
@@ -115,6 +116,9 @@ impl Executor {
         text: &str,
         declared: &[Option<Type>],
     ) -> Result<Arc<Translation>, Error> {
+        if let Some(past) = past::as_of(text)? {
+            return self.translate_past(past, declared).await;
+        }
         self.belief.update(&mut self.stream).await?;
         let zone = self.settings.zone()?;
         self.translate(
@@ -178,6 +182,9 @@ impl Executor {
     }
 
     pub async fn run_typed(&mut self, call: Call<'_>, is_last: bool) -> Result<Output, Error> {
+        if let Some(past) = past::as_of(call.text)? {
+            return self.run_past(past, call).await;
+        }
         let mut attempt = 0;
         loop {
             attempt += 1;

@@ -204,12 +204,17 @@ impl Grant {
         }
     }
 
+    /// Whether it may read earlier states of the databases that it covers.
+    pub fn may_read_past(&self) -> bool {
+        self.history || self.is_admin()
+    }
+
     /// Returns the access to a database, or an error if the grant does not cover it. A name such as
     /// `shop@v12` asks for the database's past.
     pub fn access(&self, id: DatabaseId, name: &str) -> Result<Access, AuthError> {
         if let (name, Some(_)) = Moment::split(name) {
             self.access(id, name)?;
-            return (self.history || self.is_admin()).then_some(Access::Read).ok_or(AuthError::Forbidden(
+            return self.may_read_past().then_some(Access::Read).ok_or(AuthError::Forbidden(
                 "reading the past, which holds deleted rows; create a token with `orion token create --history`",
             ));
         }

@@ -195,7 +195,7 @@ impl Call {
         !self.starts_with(&READING)
     }
 
-    fn starts_with(&self, keywords: &[&str]) -> bool {
+    pub(super) fn starts_with(&self, keywords: &[&str]) -> bool {
         let beginning = &self.sql[..self.sql.floor_char_boundary(BEGINNING_BYTES)];
         let first = words(beginning).next().unwrap_or_default();
         keywords.iter().any(|word| first.eq_ignore_ascii_case(word))

@@ -16,6 +16,7 @@
 
 mod blobs;
 mod counters;
+mod past;
 mod recovery;
 mod spools;
 
@@ -52,6 +53,7 @@ pub struct Service<T: Target> {
     permits: ConnectionPermits,
     texts: Arc<Stored>,
     blob_counts: Mutex<BlobCounts>,
+    views: Option<past::Views<T>>,
 }
 
 /// The result of a pipeline.
@@ -182,6 +184,7 @@ impl<T: Target> Service<T> {
             permits: ConnectionPermits::new(limits.connected_per_node, limits.connected_per_database),
             texts: Arc::default(),
             blob_counts: Mutex::default(),
+            views: None,
         }
     }
 
@@ -434,6 +437,18 @@ impl<T: Target> Service<T> {
         options: &RequestOptions,
         batons: Batons,
     ) -> Result<Answer, Error> {
+        let mut _past_results = Vec::new();
+        if past::is_asked(&plan) {
+            let may_forward = lent.1.connection.is_none();
+            let answered = self
+                .answer_from_past(database, &mut plan, options, may_forward)
+                .await;
+            // Nothing has run on the stream, so its baton may come again on another node.
+            _past_results = answered.map_err(|error| match lent.0.take().is_none_or(Lease::evict) {
+                true => error,
+                false => ended_here(error),
+            })?;
+        }
         plan.closes |= options.idempotency.is_some();
         if !plan.closes && options.access == Access::Write {
             plan.lock_whole_transactions();

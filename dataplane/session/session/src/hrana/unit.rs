@@ -492,7 +492,7 @@ pub fn pool_exhausted(pool: &MemoryPool) -> String {
 }
 
 /// Converts an error to the outcome of one request.
-fn for_client(error: database::Error) -> Error {
+pub(super) fn for_client(error: database::Error) -> Error {
     Error::new(error.code, error.message)
 }
 

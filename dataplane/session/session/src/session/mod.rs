@@ -241,6 +241,13 @@ impl<D: Databases> Session<D> {
         }
     }
 
+    /// Returns a session with the same token for another name, such as that of an earlier state.
+    pub fn naming(&self, name: &str) -> Session<D> {
+        let mut session = self.clone();
+        Arc::make_mut(&mut session.caller).name = Ok(Some(name.to_owned()));
+        session
+    }
+
     /// Returns a session whose requests are relayed after the database has moved to other nodes.
     pub fn following_moves(&self) -> Session<D> {
         Session {

@@ -185,6 +185,20 @@ pub async fn check_history(world: &mut World) {
         let view = format!("{}@{time_ms}", database.name);
         let rows = world.server_of(&database).rows_of(&view).await;
         database.ledger.check(&view, &rows, time_ms..=time_ms);
+        let count = format!(
+            "SELECT count(*) FROM ({}) FOR SYSTEM_TIME AS OF '{time_ms}'",
+            crate::mixed::ledger::ROWS
+        );
+        let client = world
+            .server_of(&database)
+            .client
+            .with_database(database.name.as_str());
+        let count = crate::site::value(&client, &count, &Default::default()).await;
+        assert_eq!(
+            count.expect("the past is read"),
+            orion_api::Value::Integer(rows.len() as i64),
+            "{view}"
+        );
     }
 }
 

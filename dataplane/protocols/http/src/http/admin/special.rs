@@ -18,7 +18,7 @@ use orion_api::admin::{
     TransferRequest,
 };
 use orion_api::error::ErrorBody;
-use orion_api::{Code, DatabaseId, DatabaseName, GroupName};
+use orion_api::{Code, DatabaseId, DatabaseName, GroupName, Moment};
 use serde_json::Value;
 use std::sync::Arc;
 
@@ -29,6 +29,7 @@ const CONFIG_MAP_BYTES_MAX: u64 = 1 << 20;
 #[openapi(paths(
     create_database,
     copy_database,
+    copy_earlier_state,
     erase_database,
     list_objects,
     get_object,
@@ -48,6 +49,7 @@ pub(super) fn routes() -> Router<Arc<dyn Admin>> {
     Router::new()
         .route("/databases", post(create_database))
         .route("/databases/{name}/file", get(copy_database))
+        .route("/databases/{name}/states/{moment}/file", get(copy_earlier_state))
         .route("/databases/{name}/erase", post(erase_database))
         .route("/databases/{name}/first-use", post(create_by_rule))
         .route("/databases/{name}/grants/{group}", delete(revoke_grant))
@@ -108,7 +110,32 @@ async fn create_database(
 ))]
 async fn copy_database(State(admin): Server, NamePath(name): NamePath) -> Result<Response, Error> {
     let name = parse_name(&name)?;
-    let copy = admin.copy_database(name.clone()).await?;
+    Ok(file_reply(&name, admin.copy_database(name.clone()).await?))
+}
+
+/// Download an earlier state of a database as an SQLite file.
+#[utoipa::path(get, path = "/_orion/v1/databases/{name}/states/{moment}/file", tag = "databases", params(
+    ("name" = String, Path),
+    ("moment" = String, Path, description = "a time such as `2027-01-31T09:30:00Z`, or a version such as `v12`")
+), responses(
+    (status = 200, content_type = "application/vnd.sqlite3", description = "the file"),
+    (status = 404, body = ErrorBody, description = "no such database")
+))]
+async fn copy_earlier_state(
+    State(admin): Server,
+    NamePair(name, moment): NamePair,
+) -> Result<Response, Error> {
+    let name = parse_name(&name)?;
+    let moment = moment
+        .parse::<Moment>()
+        .map_err(|why| Error::new(Code::InvalidRequest, why.to_string()))?;
+    Ok(file_reply(
+        &name,
+        admin.copy_earlier_state(name.clone(), moment).await?,
+    ))
+}
+
+fn file_reply(name: &DatabaseName, copy: super::Copy) -> Response {
     let headers = [
         (header::CONTENT_TYPE, "application/vnd.sqlite3".to_owned()),
         (header::CONTENT_LENGTH, copy.bytes.to_string()),
@@ -117,7 +144,7 @@ async fn copy_database(State(admin): Server, NamePath(name): NamePath) -> Result
             format!("attachment; filename=\"{name}.db\""),
         ),
     ];
-    Ok((headers, Body::from_stream(copy.pages)).into_response())
+    (headers, Body::from_stream(copy.pages)).into_response()
 }
 
 /// Erase a database: drop it, delete its objects at once, and destroy its encryption key. This cannot be undone.
