@@ -28,7 +28,7 @@ CLIENT_TESTS = $(TEST_BINARY) tests/clients/run
 # the tests that tests/stores/run starts with their emulators.
 NOT_LONG := sql::tests::speed:: many::a_takeover many::a_group_of_three large::scale::a_cold_scan branches::scale:: pairs::scale:: templates::from_a_create cost_of_statement_statistics fifty_groups_and_5000 heap_limit_in_a_child_process clouds::
 
-.PHONY: run tools test-build test compare test-long simulate e2e-short e2e check fix generate docs manifests lint deny images push package chart bench clean-data
+.PHONY: run tools test-build test compare test-long simulate e2e-short e2e check fix generate docs manifests lint lint-features deny images push package chart bench clean-data
 
 run: ## Build and start a server; data in $(DATA)
 	$(CARGO) run --release --package orion -- server --data-dir $(DATA)
@@ -50,7 +50,7 @@ compare: tools test-build ## The SQL dialects against a real PostgreSQL and a re
 	$(TEST_BINARY) tests/postgres/run --short
 	$(TEST_BINARY) tests/mysql/run --short
 
-test-long: tools ## Every test with its full number of cases, the store emulators and all e2e scenarios
+test-long: tools lint-features ## Every test with its full number of cases, the store emulators and all e2e scenarios
 	ORION_TEST_LONG=1 $(CARGO_TEST) -- --include-ignored $(addprefix --skip ,$(NOT_LONG))
 	$(CLIENT_TESTS)
 	ORION_TEST_LONG=1 $(TEST_BINARY) tests/console/run
@@ -64,6 +64,7 @@ test-long: tools ## Every test with its full number of cases, the store emulator
 	$(TEST_BINARY) tests/mysql/run
 	$(TEST_BINARY) tests/applications/run
 	$(TEST_BINARY) tests/functions/run
+	$(TEST_BINARY) tests/openapi/run
 	tests/stores/run
 	e2e/run
 
@@ -83,6 +84,8 @@ lint: tools
 	tests/lint
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy --workspace --all-targets --features orion/failpoints -- -D warnings
+
+lint-features: ## Clippy on the builds without failpoints and without wings
 	$(CARGO) clippy --workspace -- -D warnings
 	$(CARGO) clippy --package orion --package orion-testkit --no-default-features -- -D warnings
 

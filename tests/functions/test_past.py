@@ -29,6 +29,8 @@ def test_a_query_reads_the_past_beside_its_transaction(server, ports, name, tmp_
                 assert connection.execute("SELECT * FROM t").fetchall() == [(1,), (2,)]
             server.db("export", f"{name}@{moment}", tmp_path / moment)
             assert sqlite3.connect(tmp_path / moment).execute("SELECT n, gone FROM t").fetchall() == [(1, 2.5)]
+        with connection.cursor().copy(f"COPY ({past % 1}) TO STDOUT") as copy:
+            assert b"".join(copy) == b"1\t2.50\n"
         with pytest.raises(psycopg.Error, match="only a query"):
             connection.execute(f"INSERT INTO t SELECT n FROM t FOR SYSTEM_TIME AS OF '{then}'")
         with pytest.raises(psycopg.Error, match="no version 999"):

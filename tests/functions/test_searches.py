@@ -1,5 +1,8 @@
 """Queries that use an index by themselves, against pgvector and PostGIS."""
 
+import re
+from pathlib import Path
+
 import psycopg
 import pytest
 
@@ -112,6 +115,14 @@ def test_filtered_searches_find_the_rows_of_an_exact_search(with_pgvector, rng, 
         assert outcome(ours, sql) == outcome(theirs, sql), sql
 
 
+def test_the_example_of_the_manual_uses_its_index(with_pgvector):
+    page = (Path(__file__).parents[2] / "docs/use/vectors.md").read_text()
+    _extension, *definitions, query = re.search(r"```postgresql\n(.*?)```", page, re.DOTALL)[1].splitlines()
+    for sql in definitions:
+        with_pgvector[0].execute(sql)
+    assert "index item_embedding_idx" in plan(with_pgvector[0], query)
+
+
 def test_both_dialects_see_one_vector_index(with_pgvector, db):
     ours, theirs = with_pgvector
     steps = [
@@ -173,6 +184,10 @@ SHAPES = [
     "ST_AsText(ST_Force2D(ST_GeomFromWKB(ST_AsBinary('POINT(1 2 3)'::geometry))))",
     "ST_AsGeoJSON('SRID=3857;POINT(1.25 2)'::geometry, 8, 0), ST_AsGeoJSON('SRID=3857;POINT(1 2)'::geometry, 8, 8)",
     "ST_SRID('POINT(1 2)'::geography(POINT, -1)), ST_SRID('POINT(1 2)'::geometry(POINT,-1))",
+    "to_json(ST_Point(1, 2)), json_build_object('g', ST_Point(1.5, 2, 4326)), ST_Point(1, 2, 3857)::jsonb",
+    "count(*) FROM mixed WHERE g && ST_MakeEnvelope(0, 0, 5, 5)",
+    "count(*) FROM mixed WHERE ST_SRID(g) = 4326 AND ST_Intersects(g, ST_MakeEnvelope(0, 0, 5, 5, 4326))",
+    "unnest(tags) FROM tagged ORDER BY g <-> ST_Point(0, 0) LIMIT 1",
     "ST_Z(ST_MakePoint(1, 2, 3)), ST_NDims(ST_MakePoint(1, 2))",
     "'POINT(1 2 3)'::geometry(Point)",
     "'POINT(1 2)'::geometry(PointZ)",
@@ -189,6 +204,11 @@ SHAPES = [
 def test_altitudes_repairs_and_the_tables_of_postgis(both):
     for connection in both:
         connection.execute("CREATE TABLE t (a geometry, b geometry(PointZ, 3857), c geography(Polygon))")
+        connection.execute("CREATE TABLE mixed AS SELECT ST_Point(1, 1, srid) AS g FROM unnest('{3857,4326}'::int[]) srid")
+        connection.execute("CREATE TABLE tagged (g geometry, tags int[])")
+        connection.execute("INSERT INTO tagged VALUES (ST_Point(1, 1), '{}'), (ST_Point(2, 2), '{7}')")
+        for table in ["mixed", "tagged"]:
+            connection.execute(f"CREATE INDEX ON {table} USING gist (g)")
     for value in SHAPES:
         ours, theirs = (outcome(connection, f"SELECT {value}") for connection in both)
         assert ours == theirs, value

@@ -140,3 +140,10 @@ def test_a_query_reads_the_past_beside_its_transaction(node, name):
     assert server.ask(f"SELECT * FROM t FOR SYSTEM_TIME AS OF 'v{version}' WHERE n = 1").rows == [("1", Decimal("2.50"))]
     assert server.ask("SELECT * FROM t FOR SYSTEM_TIME AS OF 'v999'").error is not None
     assert server.ask("SELECT * FROM t").rows == [("1",), ("2",)]
+
+
+def test_shapes_and_vectors_of_another_dialect_are_binary(node, name):
+    node.database(name).script("CREATE TABLE t (g GEOMETRY, v F32_BLOB(1)); INSERT INTO t VALUES (ST_Point(1, 2), vector('[1]'))")
+    with pymysql.connect(host="127.0.0.1", port=node.mysql, user="root", database=name) as connection, connection.cursor() as cursor:
+        cursor.execute("SELECT * FROM t")
+        assert cursor.fetchall() == ((bytes.fromhex("0101000000000000000000f03f0000000000000040"), b"\0\0\x80\x3f"),)

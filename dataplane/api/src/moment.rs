@@ -22,7 +22,7 @@ pub enum InvalidMoment {
     /// It has no known form.
     #[error(
         "write a time with its time zone, such as 2027-01-31T09:30:00Z, a Unix time of 10 or 13 digits, or a \
-         version, such as v12; a command also takes a time before now, such as -10m"
+         version, such as v12; a command or a query also takes a time before now, such as -10m"
     )]
     Unclear,
     /// It is relative to now.

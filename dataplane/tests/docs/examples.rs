@@ -42,9 +42,9 @@ impl Example {
                     expected += printed;
                     continue;
                 }
-                // `tests/functions` runs this one.
+                // `tests/functions` runs these.
                 (language, _) => {
-                    assert_eq!(language, "python");
+                    assert!(matches!(language, "python" | "postgresql"), "{language}");
                     continue;
                 }
             };

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 const CLAUSE: [&str; 4] = ["FOR", "SYSTEM_TIME", "AS", "OF"];
-const QUERIES: [&str; 6] = ["SELECT", "WITH", "VALUES", "TABLE", "EXPLAIN", "("];
+const QUERIES: [&str; 7] = ["SELECT", "WITH", "VALUES", "TABLE", "EXPLAIN", "COPY", "("];
 
 /// A query of the past.
 #[derive(Debug, PartialEq, Eq)]

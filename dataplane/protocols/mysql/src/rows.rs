@@ -123,7 +123,10 @@ fn type_of(column: &Column) -> (u8, u64) {
 
 fn definition(column: &Column, database: &str, out: &mut Vec<u8>) {
     let (ty, (code, length)) = (column.ty, type_of(column));
-    let is_text = matches!(ty.class(), Class::Text | Class::Other);
+    let is_blob = ty
+        .scalar()
+        .is_some_and(|base| base.is_shape() || base.is_vector());
+    let is_text = matches!(ty.class(), Class::Text | Class::Other) && !is_blob;
     let database = if column.table.is_empty() { "" } else { database };
     for text in [
         "def",

@@ -41,8 +41,17 @@ impl Shape {
 
     /// A geometry object with at most `places` decimal places.
     pub fn to_geojson(&self, places: usize) -> String {
+        self.geojson(places, self.srid == WGS84)
+    }
+
+    /// The same as PostGIS's cast to `json` writes it, which also names WGS 84.
+    pub fn to_json(&self) -> String {
+        self.geojson(15, false)
+    }
+
+    fn geojson(&self, places: usize, omits_system: bool) -> String {
         let crs = match self.srid {
-            0 | WGS84 => String::new(),
+            srid if srid == 0 || omits_system => String::new(),
             srid => format!(r#""crs":{{"type":"name","properties":{{"name":"EPSG:{srid}"}}}},"#),
         };
         write(&self.geometry, &crs, places, &self.next_altitude())

@@ -70,6 +70,7 @@ pub fn context(from: Type, to: Type) -> Option<Context> {
         }
         (Some(Vector | Halfvec), None) if to.base == Float4 => Assignment,
         (Some(Bit), Some(Varbit)) | (Some(Varbit), Some(Bit)) => Implicit,
+        (Some(Geometry), Some(Json | Jsonb)) => Explicit,
         (Some(Bool), Some(Int4)) | (Some(Int4), Some(Bool)) => Explicit,
         (Some(Jsonb), Some(to)) if to.is_number() || to == Bool => Explicit,
         _ if is_string(to) => Assignment,
@@ -205,6 +206,8 @@ fn convert_scalar(value: Raw<'_>, from: Base, to: Base, zone: &Zone) -> Result<V
             }
         }
         (Base::Interval, Time) => Local(Local(Interval::read(value)?.micros).time_of_day()).to_value(to),
+        (Base::Geometry, Base::Json) => shapes::read(value)?.to_json().into_value(),
+        (Base::Geometry, Base::Jsonb) => json::normalized(&shapes::read(value)?.to_json())?.into_value(),
         (Base::Jsonb, _) if to.is_number() || to == Bool => match json::Json::parse(raw::string(value)?)? {
             json if json.kind() == Kind::Bool && to == Bool => (json.text() == "true").into_value(),
             json if json.kind() == Kind::Number && to != Bool => {

@@ -348,6 +348,7 @@ pub(crate) fn of_value(value: Raw<'_>, ty: Type, zone: &Zone) -> Result<String> 
         }
         Some(Base::Bool) => raw::boolean(value)?.to_string(),
         Some(Base::Json | Base::Jsonb) => text()?.into_owned(),
+        Some(Base::Geometry) => crate::shapes::read(value)?.to_json(),
         Some(base) if base.is_number() && !text()?.ends_with("Infinity") => text()?.into_owned(),
         Some(base @ (Base::Timestamp | Base::Timestamptz)) => {
             let text = text()?.replacen(' ', "T", 1);

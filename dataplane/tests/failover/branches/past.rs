@@ -6,6 +6,7 @@ use crate::restore::{DIGEST, at, mark, restorable};
 use crate::site::{Root, name, value};
 use orion::auth::{Claims, SigningKey};
 use orion_api::client::{Client, SqlOptions};
+use orion_api::hrana::{Batch, Statement, Step};
 use orion_api::{Code, Value};
 use orion_core::port::free_address;
 use orion_testkit::seed;
@@ -67,6 +68,26 @@ async fn queries_at_twenty_times_equal_the_history_over_hrana_and_postgres() {
             postgres.error
         );
     }
+    let count = "SELECT count(*) FROM t FOR SYSTEM_TIME AS OF 'v2'";
+    let steps = ["BEGIN IMMEDIATE", "DELETE FROM t", count, "ROLLBACK"].map(|sql| Step {
+        condition: None,
+        stmt: Statement::new(sql),
+    });
+    let client = Client::new(site.url(), None)
+        .expect("a client")
+        .with_database("app");
+    let batch = client
+        .batch(Batch { steps: steps.into() }, &SqlOptions::default())
+        .await
+        .expect("run");
+    assert!(batch.step_errors.iter().all(Option::is_none), "{batch:?}");
+    let rows = batch.step_results[2].as_ref().map(|result| result.rows.concat());
+    assert_eq!(
+        rows,
+        Some(vec![
+            site.sql("app@v2", "SELECT count(*) FROM t").await.expect("read")
+        ])
+    );
     for (view, sql, why) in [
         ("app@v5", "DELETE FROM t", "read-only"),
         ("app@v99999", DIGEST, "no version 99999"),

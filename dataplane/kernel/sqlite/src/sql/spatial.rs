@@ -179,7 +179,7 @@ fn nearest(
     // One row shows whether the column has the coordinates of the origin, even if no row is near it.
     let any = format!("SELECT rowid FROM {} LIMIT 1", index.table("rtree_rowid"));
     let sample: Option<i64> = sqlite.query_row(&any, [], |row| row.get(0)).optional()?;
-    let origin = match values.query([sample])?.next()? {
+    let origin = match values.query([sample.filter(|_| !boxes_only)])?.next()? {
         Some(row) => shapes()?.origin(call, row.get_ref(0)?)?,
         None => shapes()?.origin(call, ValueRef::Null)?,
     };

@@ -7,7 +7,7 @@
 use super::{Texts, fault};
 use bytes::Bytes;
 use orion_api::Code;
-use orion_api::hrana::{Batch, Condition, Error, Outcome, Request, Response, Statement};
+use orion_api::hrana::{Batch, Condition, Error, Outcome, Request, Response, Statement, StatementResult};
 use orion_sqlite::sql::blob::{Location, Range};
 use orion_sqlite::sql::{Args, words};
 use std::sync::Arc;
@@ -73,7 +73,7 @@ pub enum BlobIo {
 }
 
 /// A statement with its arguments.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Call {
     /// The text.
     pub sql: Arc<str>,
@@ -90,6 +90,8 @@ pub struct BatchStep {
     pub condition: Option<Condition>,
     /// What to run.
     pub call: Result<Call, Error>,
+    /// The result of a query of the past, which has run before the batch.
+    pub answer: Option<Box<StatementResult>>,
 }
 
 impl Plan {
@@ -195,7 +197,7 @@ impl Call {
         !self.starts_with(&READING)
     }
 
-    pub(super) fn starts_with(&self, keywords: &[&str]) -> bool {
+    fn starts_with(&self, keywords: &[&str]) -> bool {
         let beginning = &self.sql[..self.sql.floor_char_boundary(BEGINNING_BYTES)];
         let first = words(beginning).next().unwrap_or_default();
         keywords.iter().any(|word| first.eq_ignore_ascii_case(word))
@@ -246,6 +248,7 @@ fn steps(batch: Batch, texts: &Texts) -> Result<Vec<BatchStep>, Error> {
             check(condition, index)?;
         }
         Ok(BatchStep {
+            answer: None,
             condition: step.condition,
             call: call(step.stmt, texts),
         })

@@ -215,6 +215,7 @@ impl Unit {
             let (result, error) = match (&step.call, runs) {
                 (_, false) => (None, None),
                 (Err(error), true) => (None, Some(error.clone())),
+                _ if let Some(answer) = &step.answer => (Some(StatementResult::clone(answer)), None),
                 (Ok(call), true) => match self.call(call, connection)? {
                     Ok(result) => (Some(result), None),
                     Err(error) => (None, Some(error)),

@@ -191,12 +191,13 @@ impl Analyzer<'_> {
             let Some(indexed) = self.indexed(conjunct, Some(&filter)).into_iter().rfind(is_usable) else {
                 continue;
             };
-            let extent = match (&*indexed.search.name, &indexed.search.arguments[2..]) {
-                ("&&", _) => sql!("0, 1"),
-                (_, [distance]) => distance.sql(),
+            let extent = match (indexed.ty.is(Base::Geography), &indexed.search.arguments[2..]) {
+                (true, [distance]) => distance.sql(),
                 // PostGIS lets places meet that are a hundredth of a millimetre apart.
-                _ if indexed.ty.is(Base::Geography) => sql!("0.001"),
-                _ => sql!("0"),
+                (true, _) => sql!("0.001"),
+                // Boxes have no SRID, so only the query's own conditions can object to one.
+                (false, [distance]) => sql!("{}, 1", distance.sql()),
+                (false, _) => sql!("0, 1"),
             };
             let rows = indexed.rows("spatial_within", &indexed.origin.sql, extent);
             narrowed = sql!(

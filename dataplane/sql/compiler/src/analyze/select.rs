@@ -161,8 +161,10 @@ impl Analyzer<'_> {
             );
         }
 
-        let keeps_rows =
-            !is_grouped && self.scope().windows == 0 && matches!(select.distinct, None | Some(Distinct::All));
+        let keeps_rows = !is_grouped
+            && sets.is_empty()
+            && self.scope().windows == 0
+            && matches!(select.distinct, None | Some(Distinct::All));
         let is_ascending = |term: &OrderByExpr| {
             matches!(term.options.sort, None | Some(OrderBySort::Asc))
                 && term.options.nulls_first != Some(true)

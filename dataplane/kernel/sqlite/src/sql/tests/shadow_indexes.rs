@@ -9,6 +9,7 @@ use orion_testkit::{seed, tier};
 use rand::RngExt;
 use rand::rngs::SmallRng;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 const TABLES: &str = "CREATE TABLE owner (id INTEGER PRIMARY KEY);
@@ -286,6 +287,25 @@ fn an_index_has_blocks_only_from_level_7_on() {
     };
     assert_eq!(nearest(6), (0, 90));
     assert_eq!(nearest(7), (1, 90));
+}
+
+#[test]
+fn an_index_of_level_6_is_searched_as_it_is() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let path = folder.path().join("old.db");
+    std::fs::write(
+        &path,
+        include_bytes!("../../../../../tests/formats/level-6-vectors.db"),
+    )
+    .expect("written");
+    let sql = "SELECT (SELECT count(*) FROM sqlite_schema WHERE name GLOB '*_blocks'), count(*)
+        FROM t, vector_top_k('near', t.e, 1) AS near WHERE t.id % 100 = 0 AND near.id = t.id";
+    let before = crate::sql::INDEXED_VECTOR_SEARCHES.load(Relaxed);
+    let found = open_file(&path)
+        .expect("opens")
+        .query_row(sql, [], |row| <(i64, i64)>::try_from(row));
+    assert_eq!(found, Ok((0, 25)));
+    assert!(crate::sql::INDEXED_VECTOR_SEARCHES.load(Relaxed) >= before + 25);
 }
 
 #[test]

@@ -2,12 +2,12 @@
 //! Nothing in the plan can change the past, so the order does not matter.
 
 use super::{Answer, Batons, Service, Stream};
-use crate::hrana::plan::{BatchStep, Plan, Task};
+use crate::hrana::plan::{Call, Plan, Task};
 use crate::hrana::unit::for_client;
 use crate::hrana::{Databases, Target, Texts};
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use orion_api::hrana::Outcome;
+use orion_api::hrana::{Outcome, Response};
 use orion_api::{Code, Moment};
 use orion_core::memory_pool::Reservation;
 use orion_engine::database::{Access, Error, RequestOptions};
@@ -18,8 +18,8 @@ use std::sync::Arc;
 /// times.
 const SEARCHED_BYTES: usize = 1 << 20;
 
-/// LIMIT: the requests of a pipeline that read the past. Each has the time and the memory of a pipeline.
-const REQUESTS_MAX: usize = 8;
+/// LIMIT: the statements of a pipeline that read the past. Each has the time and the memory of a pipeline.
+const QUERIES_MAX: usize = 8;
 
 pub(super) type Views<T> = Box<dyn Fn(T, Moment) -> BoxFuture<'static, Result<T, Error>> + Send + Sync>;
 
@@ -53,26 +53,6 @@ fn take_clauses(sql: &mut Arc<str>) -> Result<Option<String>, Error> {
     }))
 }
 
-/// The same for a batch. All of it then runs on the view, so it must do nothing to the present.
-fn take_clauses_of_batch(mut steps: &mut [BatchStep]) -> Result<Option<String>, Error> {
-    let starts = |step: &BatchStep, words| step.call.as_ref().is_ok_and(|call| call.starts_with(words));
-    let ends = &["COMMIT", "END", "ROLLBACK"][..];
-    let endings = steps.iter().rev().take_while(|step| starts(step, ends)).count();
-    if endings > 0 && starts(&steps[0], &["BEGIN"]) {
-        let end = steps.len() - endings;
-        steps = &mut steps[1..end];
-    }
-    let calls = steps.iter_mut().filter_map(|step| step.call.as_mut().ok());
-    let mut moments = calls.map(|call| take_clauses(&mut call.sql));
-    let first = moments.next().transpose()?.flatten();
-    match moments.all(|moment| moment.is_ok_and(|moment| moment == first)) {
-        true => Ok(first),
-        false => Err(refused(
-            "all statements of a batch must read the same state; send the query with FOR SYSTEM_TIME AS OF alone",
-        )),
-    }
-}
-
 impl<T: Target> Service<T> {
     /// Lets queries read the past of these databases.
     pub fn with_views(self, databases: impl Databases<Database = T> + Clone) -> Service<T> {
@@ -86,7 +66,7 @@ impl<T: Target> Service<T> {
         }
     }
 
-    /// Replaces the tasks that read the past by their outcomes, and returns the memory of those. It fails only if
+    /// Gives the statements that read the past their outcomes, and returns the memory of those. It fails only if
     /// `may_forward` is set, and the request belongs on another node.
     pub(super) fn answer_from_past<'a>(
         &'a self,
@@ -98,33 +78,51 @@ impl<T: Target> Service<T> {
         Box::pin(async move {
             let mut held = Vec::new();
             let mut count = 0;
-            for task in &mut plan.tasks {
-                let moment = match task {
-                    Task::Execute(call) => take_clauses(&mut call.sql),
-                    Task::Describe(sql) => take_clauses(sql),
-                    Task::Batch(steps) => take_clauses_of_batch(steps),
-                    _ => continue,
-                };
-                let Some(moment) = moment.transpose() else {
-                    continue;
-                };
+            let mut answer = async |moment: Result<String, Error>, task: Task| {
                 count += 1;
-                let query = std::mem::replace(task, Task::GetAutocommit);
                 let answer = match moment {
-                    Ok(_) if count > REQUESTS_MAX => Err(refused(format_args!(
-                        "a pipeline can read the past in at most {REQUESTS_MAX} requests"
+                    Ok(_) if count > QUERIES_MAX => Err(refused(format_args!(
+                        "a pipeline can read the past in at most {QUERIES_MAX} statements"
                     ))),
-                    Ok(moment) => self.run_at(present, &moment, query, options).await,
+                    Ok(moment) => self.run_at(present, &moment, task, options).await,
                     Err(error) => Err(error),
                 };
-                *task = Task::Answered(match answer {
+                match answer {
                     Ok(answer) => {
                         held.push(answer.share);
-                        answer.outcomes.into_values()?.swap_remove(0)
+                        Ok(answer.outcomes.into_values()?.swap_remove(0))
                     }
-                    Err(error) if may_forward && error.elsewhere.is_some() => return Err(error),
-                    Err(error) => Outcome::Error(for_client(error)),
-                });
+                    Err(error) if may_forward && error.elsewhere.is_some() => Err(error),
+                    Err(error) => Ok(Outcome::Error(for_client(error))),
+                }
+            };
+            for task in &mut plan.tasks {
+                match task {
+                    Task::Execute(Call { sql, .. }) | Task::Describe(sql) => {
+                        if let Some(moment) = take_clauses(sql).transpose() {
+                            let query = std::mem::replace(task, Task::GetAutocommit);
+                            *task = Task::Answered(answer(moment, query).await?);
+                        }
+                    }
+                    Task::Batch(steps) => {
+                        for step in steps {
+                            let Ok(call) = &mut step.call else { continue };
+                            let Some(moment) = take_clauses(&mut call.sql).transpose() else {
+                                continue;
+                            };
+                            match answer(moment, Task::Execute(call.clone())).await? {
+                                Outcome::Ok(Response::Execute(result)) => {
+                                    step.answer = Some(Box::new(result))
+                                }
+                                Outcome::Error(error) => step.call = Err(error),
+                                Outcome::Ok(_) => {
+                                    return Err(Error::new(Code::Internal, "a query has no result"));
+                                }
+                            }
+                        }
+                    }
+                    _ => {}
+                }
             }
             Ok(held)
         })

@@ -19,8 +19,9 @@ const METHODS: [(&str, u32); 8] = [
     ("gin", 2742),
     ("brin", 3580),
     ("spgist", 4000),
-    ("ivfflat", 16_508),
-    ("hnsw", 16_509),
+    // pg_dump would take an oid from 16,384 on for a method that a user has created.
+    ("ivfflat", 9008),
+    ("hnsw", 9009),
 ];
 
 const FIRST_CLASS_OID: u32 = 10_000;

@@ -151,7 +151,7 @@ SELECT relid, schemaname, relname FROM pg_stat_user_tables;
 CREATE VIEW pg_am AS
 SELECT column1::oid AS oid, column2::name AS amname, 0::regproc AS amhandler, column3::"char" AS amtype
 FROM (VALUES (2, 'heap', 't'), (403, 'btree', 'i'), (405, 'hash', 'i'), (783, 'gist', 'i'), (2742, 'gin', 'i'),
-  (3580, 'brin', 'i'), (4000, 'spgist', 'i'), (16508, 'ivfflat', 'i'), (16509, 'hnsw', 'i')) AS methods;
+  (3580, 'brin', 'i'), (4000, 'spgist', 'i'), (9008, 'ivfflat', 'i'), (9009, 'hnsw', 'i')) AS methods;
 
 CREATE VIEW pg_opclass AS
 SELECT oid, method AS opcmethod, name AS opcname, 11::oid AS opcnamespace, 10::oid AS opcowner, 0::oid AS opcfamily,

@@ -1,4 +1,4 @@
-"""Runs MCP's conformance tool: tests/openapi/run -o python_files=mcp_conformance.py
+"""Runs MCP's conformance tool.
 
 Its other scenarios need the tools of its own example server, or capabilities that Orion does not declare.
 """
