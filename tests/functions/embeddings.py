@@ -19,11 +19,12 @@ CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME", pathlib.Path.home() / ".ca
 OTHER_TOPICS = [
     question.format(subject)
     for question in ["Where can I buy {}?", "What is the history of {}?", "Why do children like {}?", "Is {} expensive?"]
-    for subject in (
-        "sourdough bread, a trip to Lisbon, ice hockey, the violin, green tea, a wedding dress, the Roman Empire, "
-        "a golden retriever, skiing, chocolate cake, a mortgage, jazz, the desert, a bicycle, perfume, football, "
-        "the opera, tomato soup, a sailing boat, poetry, gardening, a winter coat, the circus, sushi, a castle"
-    ).split(", ")
+    for subject in [
+        "sourdough bread", "a trip to Lisbon", "ice hockey", "the violin", "green tea", "a wedding dress",
+        "the Roman Empire", "a golden retriever", "skiing", "chocolate cake", "a mortgage", "jazz", "the desert",
+        "a bicycle", "perfume", "football", "the opera", "tomato soup", "a sailing boat", "poetry", "gardening",
+        "a winter coat", "the circus", "sushi", "a castle",
+    ]
 ]
 
 
