@@ -25,6 +25,9 @@ pub struct StatementInsight {
     pub calls: u64,
     /// How often it failed.
     pub errors: u64,
+    /// How many concurrent transactions were refused because its result had changed.
+    #[serde(default)]
+    pub conflicts: u64,
     /// The rows that it returned or changed.
     pub rows: u64,
     /// The number of calls that scanned a table without an index to narrow the search.

@@ -10,6 +10,7 @@
 //! - Pages that a reader shares with the node's cache.
 //! - A `VACUUM` that neither reads nor journals the pages that it replaces.
 //! - BEFORE triggers that change the new row, and a function that makes its statement a write.
+//! - A callback that chooses the rowids which an INSERT generates.
 //!
 //! The build fails if a new release of SQLite no longer has a line that an [`Addition`] names.
 //!
@@ -261,6 +262,45 @@ const ROUTINES: [Addition; 9] = [
     ),
 ];
 
+/// `orion_on_rowid` in `src/lib.rs` describes the callback. `ROUTINES` adds one of the places that generate a
+/// rowid, so it must come first.
+const ROWIDS: [Addition; 6] = [
+    (
+        "\n  int nVdbeExec;",
+        1,
+        " i64 (*xRowid)(void*, const char*, i64); void *pRowidArg;",
+    ),
+    (
+        "sqlite3VdbeAddOp3(v, OP_NewRowid, iDataCur, regRowid, regAutoinc);",
+        4,
+        " orionMarkRowid(v, pTab);",
+    ),
+    (
+        "\n      addr1 = sqlite3VdbeAddOp2(v, OP_NewRowid, iDest, regRowid);",
+        1,
+        " orionMarkRowid(v, pDest);",
+    ),
+    (
+        "\n  int cnt;               /* Counter to limit the number of searches */",
+        1,
+        " i64 iSequence = 0;",
+    ),
+    // The counter of AUTOINCREMENT never goes down, and does not count a rowid that the callback has replaced.
+    (
+        "\n      if( v<pMem->u.i+1 ){\n        v = pMem->u.i + 1;\n      }",
+        1,
+        " iSequence = pMem->u.i;",
+    ),
+    (
+        "\n      pMem->u.i = v;\n    }\n#endif",
+        1,
+        "\n if( pOp->p4type==P4_TABLE && db->xRowid && !pC->useRandomRowid ){ \
+           rc = orionChooseRowid(db, pOp->p4.pTab, pC->uc.pCursor, &v); \
+           if( rc ) goto abort_due_to_error; \
+           if( pOp->p3 ) pMem->u.i = MAX(iSequence, v); }",
+    ),
+];
+
 fn main() {
     let folder =
         |name| PathBuf::from(env::var_os(name).expect("cargo and libsqlite3-sys name their folders"));
@@ -275,6 +315,7 @@ fn main() {
         &VACUUM,
         &SHARED_PAGES,
         &ROUTINES,
+        &ROWIDS,
     ]
     .concat()
     {

@@ -261,7 +261,34 @@ impl Numbers {
             "Time that background writes waited for limits.background_io_bytes_per_second",
             orion_core::background_io::waited_micros(),
         )?;
-        errors(encoder, &counters.statements.errors())?;
+        // The codes are SQLite's primary result codes and a few of Orion's, about forty in all.
+        counters_by(
+            encoder,
+            "orion_statement_errors",
+            "SQL statements that failed, by code",
+            "code",
+            &counters.statements.errors(),
+        )?;
+        let concurrency = counters.statements.concurrency();
+        counter(
+            encoder,
+            "orion_concurrent_transactions",
+            "Concurrent transactions that began",
+            concurrency.begun,
+        )?;
+        counter(
+            encoder,
+            "orion_concurrent_early_locks",
+            "Concurrent transactions that took the write lock before their commit",
+            concurrency.locked_early,
+        )?;
+        counters_by(
+            encoder,
+            "orion_concurrent_conflicts",
+            "Concurrent transactions that conflicted, by the kind of statement whose result had changed",
+            "statement",
+            &concurrency.conflicts,
+        )?;
         gauge(
             encoder,
             "orion_reader_connections",
@@ -498,13 +525,17 @@ fn store_latency(metrics: &Metrics, encoder: &mut DescriptorEncoder<'_>) -> fmt:
     Ok(())
 }
 
-/// The codes are SQLite's primary result codes and a few of Orion's, about forty in all.
-fn errors(encoder: &mut DescriptorEncoder<'_>, by_code: &BTreeMap<&'static str, u64>) -> fmt::Result {
-    let (name, help) = ("orion_statement_errors", "SQL statements that failed, by code");
+fn counters_by(
+    encoder: &mut DescriptorEncoder<'_>,
+    name: &str,
+    help: &str,
+    label: &str,
+    counts: &BTreeMap<&'static str, u64>,
+) -> fmt::Result {
     let kind = ConstCounter::new(0u64).metric_type();
     let mut family = encoder.encode_descriptor(name, help, None, kind)?;
-    for (code, many) in by_code {
-        ConstCounter::new(*many).encode(family.encode_family(&[("code", *code)])?)?;
+    for (value, count) in counts {
+        ConstCounter::new(*count).encode(family.encode_family(&[(label, *value)])?)?;
     }
     Ok(())
 }

@@ -47,6 +47,16 @@ pub trait Backend: Send + Sync {
     /// Reports that the running statement may now take this long, because its rows go to a file.
     fn prolong(&self, _time: Duration) {}
 
+    /// Whether no write of the database is under way, and a transaction that begins now sees every commit.
+    fn is_settled(&self) -> bool {
+        true
+    }
+
+    /// A number that changes whenever another node may have written to the database.
+    fn term(&self) -> u64 {
+        0
+    }
+
     /// Whether every node that may become the database's leader records the change feed.
     fn allows_change_feed(&self) -> bool {
         self.format_level() >= crate::entry::CHANGE_FEED_FORMAT

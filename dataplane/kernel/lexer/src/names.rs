@@ -12,6 +12,12 @@ pub const ROUTINE: &str = "_orion_sql/routine/";
 /// The table of the change feed.
 pub const CHANGE_FEED: &str = "_orion_changes";
 
+/// The empty view that a database has while its deferred transactions are concurrent by default.
+pub const CONCURRENT_DEFAULT: &str = "_orion_concurrent";
+
+/// A concurrent transaction takes the write lock when it creates the savepoint of this name.
+pub const WRITE_LOCK: &str = "orion_write_lock";
+
 /// The tables of procedures, schedules, webhooks, locks and sagas.
 ///
 /// The change feed leaves them out, or a webhook would report its own progress for ever. Their rows make the server

@@ -43,3 +43,10 @@ static void orionMarkAssignments(struct Select*);
 static int orionAssigns(struct Trigger*, int);
 /* Adds `c = c` to the changes of an UPDATE for each column that its triggers assign. */
 static int orionWiden(struct Parse*, struct SrcList*, struct Trigger*, struct ExprList**);
+
+struct BtCursor; struct Table; struct Vdbe;
+/* Lets the callback choose the rowid of the OP_NewRowid that was just coded, unless the table is SQLite's, the
+** server's or temporary. */
+static void orionMarkRowid(struct Vdbe*, struct Table*);
+/* Replaces the next rowid of a table with the callback's, if no row has that. */
+static int orionChooseRowid(struct sqlite3*, struct Table*, struct BtCursor*, long long*);

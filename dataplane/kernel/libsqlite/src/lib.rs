@@ -2,7 +2,7 @@
 
 #![allow(unsafe_code, reason = "declarations of C functions")]
 
-use std::ffi::{c_char, c_int};
+use std::ffi::{c_char, c_int, c_void};
 
 /// A code for the authorizer: a FROM clause names this table. SQLite itself reports no read of the columns in
 /// a USING clause.
@@ -34,7 +34,14 @@ pub const ASK_FRAME: c_int = 2;
 /// Answers a question about a name.
 pub type OnDemand = unsafe extern "C" fn(*mut libsqlite3_sys::sqlite3, *const c_char, c_int) -> c_int;
 
+/// Gets its own argument, the name of a table and the rowid that SQLite would generate. Returns the rowid to use.
+pub type OnRowid = unsafe extern "C" fn(*mut c_void, *const c_char, i64) -> i64;
+
 unsafe extern "C" {
+    /// Sets the callback that chooses generated rowids in the application's tables. If a row has the chosen
+    /// rowid, SQLite uses its own, and reports that by a second call with a null name.
+    pub fn orion_on_rowid(db: *mut libsqlite3_sys::sqlite3, callback: OnRowid, argument: *mut c_void);
+
     /// Sets the callback for the names of functions that the connection does not know.
     pub fn orion_on_demand(db: *mut libsqlite3_sys::sqlite3, callback: OnDemand);
 

@@ -126,3 +126,27 @@ static int orionWiden(Parse *pParse, SrcList *pTabList, Trigger *p, ExprList **p
   }
   return 1;
 }
+
+void orion_on_rowid(sqlite3 *db, i64 (*xRowid)(void*, const char*, i64), void *pArg){
+  db->xRowid = xRowid;
+  db->pRowidArg = pArg;
+}
+
+static void orionMarkRowid(Vdbe *v, Table *pTab){
+  if( pTab->pSchema!=v->db->aDb[0].pSchema ) return;
+  if( sqlite3_strnicmp(pTab->zName, "sqlite_", 7)==0 || sqlite3_strnicmp(pTab->zName, "_orion_", 7)==0 ) return;
+  sqlite3VdbeAppendP4(v, pTab, P4_TABLE);
+}
+
+/* OP_Insert would overwrite a row that has the rowid. */
+static int orionChooseRowid(sqlite3 *db, Table *pTab, BtCursor *pCursor, i64 *piRowid){
+  int rc = SQLITE_OK, isFree = 1;
+  i64 iChosen = db->xRowid(db->pRowidArg, pTab->zName, *piRowid);
+  if( iChosen<*piRowid ) rc = sqlite3BtreeTableMoveto(pCursor, iChosen, 0, &isFree);
+  if( isFree ){
+    *piRowid = iChosen;
+  }else{
+    db->xRowid(db->pRowidArg, 0, iChosen);
+  }
+  return rc;
+}

@@ -63,6 +63,7 @@ fn reply_to(path: &str) -> Value {
                 statement: "SELECT [<b>] FROM orders WHERE total > ?".into(),
                 calls: 12_000,
                 errors: 3,
+                conflicts: 0,
                 rows: 48_000,
                 full_scans: 11_997,
                 total_ms: 9500.0,

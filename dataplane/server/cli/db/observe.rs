@@ -140,6 +140,7 @@ fn table(insights: &Insights) -> Rows {
     let mut rows = Rows::new(&[
         "CALLS",
         "ERRORS",
+        "CONFLICTS",
         "ROWS",
         "FULL SCANS",
         "TOTAL MS",
@@ -148,7 +149,8 @@ fn table(insights: &Insights) -> Rows {
         "STATEMENT",
     ]);
     for it in &insights.statements {
-        let counts = [it.calls, it.errors, it.rows, it.full_scans].map(|count| count.to_string());
+        let counts =
+            [it.calls, it.errors, it.conflicts, it.rows, it.full_scans].map(|count| count.to_string());
         let times = [it.total_ms, it.p50_ms, it.p99_ms].map(|time| format!("{time:.3}"));
         rows.add([&counts[..], &times, std::slice::from_ref(&it.statement)].concat());
     }

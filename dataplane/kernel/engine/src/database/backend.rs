@@ -175,6 +175,7 @@ impl ConnectionBackend {
     /// Opens the connection. This must run on an SQL thread, because reading the schema can take long.
     pub(super) fn open(self: &Arc<Self>, mut options: sql::Options) -> Result<Connection, Error> {
         options.observer = Some(self.queue.observer());
+        options.numbers = Arc::clone(&self.queue.numbers);
         options.clock = self.queue.group.pages.bases.clock().clone();
         options.insights = self
             .queue
@@ -327,6 +328,15 @@ impl Backend for ConnectionBackend {
     }
 
     fn release(&self) {}
+
+    fn is_settled(&self) -> bool {
+        // At a greater durability, a snapshot may lack commits that are applied.
+        self.queue.is_idle() && !self.queue.database.awaits_level()
+    }
+
+    fn term(&self) -> u64 {
+        self.queue.group.serving_term().unwrap_or(0)
+    }
 
     fn format_level(&self) -> u32 {
         self.queue.group.catalog.format_level()

@@ -57,7 +57,8 @@ impl Session {
             return Ok(Box::new(session));
         }
         let backend = ConnectionBackend::new(Arc::clone(&database.queue));
-        let connection = connect(&backend, &database.options, &limits, database.tables())?;
+        let mut connection = connect(&backend, &database.options, &limits, database.tables())?;
+        connection.allow_concurrent_transactions();
         // Opening has read the schema, which is no read of the first unit.
         backend.begin_unit();
         let generation = database.queue.generation();

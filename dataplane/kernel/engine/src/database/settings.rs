@@ -179,6 +179,7 @@ impl Options {
             observer: None,
             insights: None,
             clock: Default::default(),
+            numbers: Arc::default(),
         }
     }
 

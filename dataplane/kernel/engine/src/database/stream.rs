@@ -6,6 +6,8 @@
 //! that has already read may write only if its version is still the newest. Otherwise SQLite returns
 //! `SQLITE_BUSY_SNAPSHOT`, which is the only BUSY error that occurs.
 //!
+//! A concurrent transaction asks for the lock only at its COMMIT, and the stream then has its connection replay it.
+//!
 //! # Timeouts
 //! A watchdog rolls back a transaction that is idle or open for too long, or that keeps too much memory
 //! (`pins`). This releases the write lock. The stream's next request gets the error.
@@ -340,12 +342,23 @@ impl Stream {
             let session = way.arrive().map_or_else(|| Session::open(&database), Ok);
             let result = session.and_then(|mut session| {
                 session.backend.set_sees(sees);
+                let replay = match session.holds_write_lock() {
+                    true => session.connection.end_private_run(),
+                    false => None,
+                };
                 session.prepare(database.queue.generation())?;
                 let limits = database.options.sql_limits(&database.entry.limits.load());
                 session.connection.set_limits(&limits);
                 let is_awaited = || !reply.is_closed();
                 session.extra_time = session.extra_time.max(work.time().unwrap_or_default());
-                let run = |it: &mut Connection| session.backend.run(it, work.time(), |it| work.resume(it));
+                let time = work.time();
+                let resume = |connection: &mut Connection| {
+                    if let Some(replay) = replay {
+                        connection.replay(replay);
+                    }
+                    work.resume(connection)
+                };
+                let run = |connection: &mut Connection| session.backend.run(connection, time, resume);
                 let progress = interruptible.run(&mut session.connection, is_awaited, run);
                 let progress = progress.ok_or_else(stopped)?;
                 if let Some(error) = session.connection.in_doubt() {

@@ -8,7 +8,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 pub(super) const QUERIES: &str = "database_id TEXT, database_name TEXT, fingerprint TEXT, calls INTEGER, \
-    errors INTEGER, rows INTEGER, total_ms REAL, mean_ms REAL, max_ms REAL, p50_ms REAL, p99_ms REAL";
+    errors INTEGER, rows INTEGER, total_ms REAL, mean_ms REAL, max_ms REAL, p50_ms REAL, p99_ms REAL, \
+    conflicts INTEGER";
 
 pub(super) const KEYS: &str = "database_id TEXT, database_name TEXT, live_keys INTEGER, over_keys INTEGER, \
     keys_max INTEGER, node_reused_total INTEGER, node_conflicts_total INTEGER";
@@ -37,6 +38,7 @@ pub(super) fn queries(node: &Node) -> Vec<Vec<Value>> {
             milliseconds(cost.longest),
             milliseconds(cost.quantile(500)),
             milliseconds(cost.quantile(990)),
+            integer(cost.conflicts),
         ]
     });
     rows.collect()

@@ -89,6 +89,7 @@ impl Connection {
         budget: &mut Budget,
     ) -> Result<(Vec<u8>, u64), Error> {
         self.refuse_inline()?;
+        self.enter(Connection::stop_logging)?;
         let [table, column] = location.identifiers()?;
         self.run_for_blob(
             &format!("SELECT t.{column} FROM main.{table} AS t WHERE 0"),
@@ -119,6 +120,9 @@ impl Connection {
         budget: &mut Budget,
     ) -> Result<u64, Error> {
         self.refuse_inline()?;
+        if self.link.is_private() {
+            return self.enter(|connection| Err(connection.needs_write_lock()));
+        }
         if !self.is_autocommit() || self.has_lost_transaction() {
             return self.write_in_transaction(location, offset, bytes, budget);
         }

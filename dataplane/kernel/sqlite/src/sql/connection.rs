@@ -8,6 +8,7 @@ use super::arguments::{self, Args};
 use super::audit::Write;
 use super::budget::{Budget, Watch};
 use super::change_feed::Feed;
+use super::concurrent::Concurrent;
 use super::dialect::{self, Translation, tokens};
 use super::error::Circumstances;
 use super::expected_panics::hush_expected_panics;
@@ -73,6 +74,7 @@ pub struct Connection {
     /// A transaction with such a statement was committed since [`Connection::begin_unit`].
     pub(super) has_written: Cell<bool>,
     pub(super) opening: RefCell<Opening>,
+    pub(super) concurrent: Concurrent,
     pub(super) views: Views,
     in_doubt: RefCell<Option<Error>>,
     pub(super) counters: Counters,
@@ -109,7 +111,7 @@ impl Connection {
     /// Opens a connection on `backend`.
     pub fn open(backend: Arc<dyn Backend>, options: Options) -> Result<Connection, Error> {
         hush_expected_panics();
-        let link = Link::new(
+        let link = Link::sharing(
             backend,
             Settings {
                 transaction_bytes: options.limits.transaction_bytes,
@@ -119,6 +121,7 @@ impl Connection {
                 heap: options.heap.clone(),
                 temp: options.temp.clone(),
             },
+            Arc::clone(&options.numbers),
         );
         link.set_read_only(options.role == Role::Reader);
         let opened = vfs::open(&link).map_err(|error| failure(error, &link))?;
@@ -145,6 +148,7 @@ impl Connection {
             has_written: Cell::new(false),
             is_to_write: Cell::new(false),
             opening: RefCell::default(),
+            concurrent: Concurrent::default(),
             views: Views::default(),
             in_doubt: RefCell::default(),
             counters,
@@ -225,8 +229,35 @@ impl Connection {
         budget: &mut Budget,
     ) -> Result<StatementResult, Error> {
         let began = Instant::now();
-        let result = self.enter(|connection| {
-            let wanted = if want_rows { Wanted::Rows } else { Wanted::Columns };
+        let wanted = if want_rows { Wanted::Rows } else { Wanted::Columns };
+        let result = self.execute_since(began, sql, args, wanted, budget);
+        match &result {
+            Ok(result) => self.ended(sql, result.duration, Ok(result.row_count())),
+            Err(error) => self.ended(sql, began.elapsed(), Err(error)),
+        }
+        result
+    }
+
+    /// Like [`Connection::execute`], for a statement that the statistics have counted before.
+    pub(super) fn execute_unobserved(
+        &self,
+        sql: &str,
+        args: &Args,
+        wanted: Wanted,
+        budget: &mut Budget,
+    ) -> Result<StatementResult, Error> {
+        self.execute_since(Instant::now(), sql, args, wanted, budget)
+    }
+
+    fn execute_since(
+        &self,
+        began: Instant,
+        sql: &str,
+        args: &Args,
+        wanted: Wanted,
+        budget: &mut Budget,
+    ) -> Result<StatementResult, Error> {
+        self.enter(|connection| {
             let mut result = connection.execute_once(sql, args, wanted, budget, Facts::default(), began);
             if result.is_err() && connection.policy.take_outgrown() {
                 // The cached statement no longer matches its facts, or runs nested statements that the
@@ -241,12 +272,7 @@ impl Connection {
                 connection.link.set_read_only(true);
             }
             result
-        });
-        match &result {
-            Ok(result) => self.ended(sql, result.duration, Ok(result.row_count())),
-            Err(error) => self.ended(sql, began.elapsed(), Err(error)),
-        }
-        result
+        })
     }
 
     fn execute_once(
@@ -259,6 +285,7 @@ impl Connection {
         began: Instant,
     ) -> Result<StatementResult, Error> {
         self.admit(sql, For::Running, budget, began)?;
+        self.check_private_pragma(sql)?;
         let prepared = self
             .prepare(sql, For::Running)
             .inspect_err(|error| self.audit_refusal(sql, error));
@@ -270,6 +297,7 @@ impl Connection {
         let change = prepared.change.take();
         let source = Source {
             sql,
+            args,
             facts,
             context,
             change: change.as_deref(),
@@ -330,6 +358,7 @@ impl Connection {
                 let is_refused = budget.is_past_grace(began);
                 let purpose = if is_refused { For::Looking } else { For::Running };
                 let rest = &sql[*ran..];
+                connection.check_private_pragma(rest)?;
                 let translation = dialect::translate(rest).map_err(|error| connection.loss_or(error))?;
                 let substitute = translation.as_ref().map(Translation::substitute);
                 let change = translation.and_then(Translation::into_change);
@@ -369,6 +398,7 @@ impl Connection {
                 }
                 let source = Source {
                     sql: &rest[..length],
+                    args: &Args::default(),
                     facts,
                     context: None,
                     change: change.as_deref(),
@@ -668,6 +698,7 @@ impl Connection {
             self.watch.disarm();
             self.feed.forget();
             self.shadow_indexes.forget();
+            self.concurrent.forget();
             vfs::reset_cache(&self.inner)?;
             schema::forget(&self.inner)
         })
@@ -749,10 +780,7 @@ impl Connection {
     }
 
     /// Runs `work` with this connection's temporary files, forgetting what failed before.
-    pub(super) fn enter<R>(
-        &mut self,
-        work: impl FnOnce(&Connection) -> Result<R, Error>,
-    ) -> Result<R, Error> {
+    pub(super) fn enter<R>(&self, work: impl FnOnce(&Connection) -> Result<R, Error>) -> Result<R, Error> {
         let link = &self.link;
         link.run(|| {
             link.take_fault();
@@ -833,7 +861,9 @@ impl Connection {
 
     fn after_statement(&self) {
         self.watch.disarm();
+        self.link.inputs().end_statement();
         if self.inner.is_autocommit() {
+            self.end_private();
             self.link.set_read_only(self.options.role == Role::Reader);
         }
     }

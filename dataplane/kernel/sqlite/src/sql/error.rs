@@ -147,6 +147,32 @@ impl Error {
         }
     }
 
+    /// The replay of a concurrent transaction has differed from what its client saw.
+    pub(super) fn conflict(cause: &str) -> Error {
+        let message = format!(
+            "the transaction conflicts with another one that has committed: {cause}; nothing was applied, so roll back and run it again"
+        );
+        Error {
+            extended: Some(ffi::SQLITE_BUSY_SNAPSHOT),
+            ..Error::new(Code::Sqlite(ffi::SQLITE_BUSY), Kind::Conflict, message)
+        }
+    }
+
+    /// Whether a client may take it for a reason to send its statement again.
+    pub(super) fn is_busy(&self) -> bool {
+        self.code == Code::Sqlite(ffi::SQLITE_BUSY) && self.kind == Kind::Conflict
+    }
+
+    /// A limit or a fault has ended the replay of a concurrent transaction.
+    pub(super) fn of_replay(self) -> Error {
+        Error {
+            message: format!(
+                "the transaction was rolled back, because it could not run again under the write lock: {self}"
+            ),
+            ..Error::transaction_lost()
+        }
+    }
+
     /// The transaction that this was a part of was open for too long.
     pub(super) fn transaction_timed_out() -> Error {
         Error::new(

@@ -1,7 +1,7 @@
 //! A connection's role and limits ([`Options`]), with all defaults of the SQL layer.
 
 use super::{Insights, Observer};
-use crate::vfs::{Quota, TempSpace};
+use crate::vfs::{Numbers, Quota, TempSpace};
 use orion_api::DatabaseId;
 use orion_core::checked_clock::CheckedClock;
 use std::sync::Arc;
@@ -49,6 +49,8 @@ pub struct Options {
     pub insights: Option<(Arc<Insights>, DatabaseId)>,
     /// Decides which of the rows that Orion keeps have expired.
     pub clock: CheckedClock,
+    /// The counters for generated ids. All connections of a database must have the same.
+    pub numbers: Arc<Numbers>,
 }
 
 impl Options {
@@ -69,6 +71,7 @@ impl Options {
             observer: None,
             insights: None,
             clock: CheckedClock::default(),
+            numbers: Arc::default(),
         }
     }
 }

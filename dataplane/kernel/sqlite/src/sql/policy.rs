@@ -458,6 +458,10 @@ impl crate::vfs::Surroundings for Policy {
     fn format_level(&self) -> u32 {
         self.link.backend().format_level()
     }
+
+    fn inputs(&self) -> Option<&crate::vfs::Inputs> {
+        Some(self.link.inputs())
+    }
 }
 
 fn acts_when_prepared(action: &AuthAction<'_>) -> bool {

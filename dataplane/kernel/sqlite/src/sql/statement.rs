@@ -10,7 +10,7 @@ use super::result::{Column, Effort, StatementResult};
 use super::schema;
 use super::schema_change::SchemaChange;
 use super::spool::{Spool, Spooler};
-use super::{Code, Error, Kind, Value, words};
+use super::{Args, Code, Error, Kind, Value, words};
 use crate::vfs::{rows_visited, scratch_failed};
 use bytes::Bytes;
 use orion_extension::{Fingerprint, Scope};
@@ -48,6 +48,7 @@ type Rows = (Vec<Vec<Value>>, Option<Spool>, u64);
 pub(super) struct Source<'a> {
     /// The text as the client sent it.
     pub(super) sql: &'a str,
+    pub(super) args: &'a Args,
     pub(super) facts: Facts,
     /// The context of its procedures.
     pub(super) context: Option<&'a str>,
@@ -77,17 +78,15 @@ impl Connection {
     ) -> Result<StatementResult, Error> {
         let sample = self.sample(source.sql)?;
         self.rows_read.set(0);
-        // A change of the schema runs its procedures on another schema than the guard's.
-        let changes_rows = source.change.is_none() && !source.facts.is_command;
-        self.policy.replace_scope(Scope {
-            fingerprint: Fingerprint::of_guard(source.sql).filter(|_| changes_rows),
-            context: source.context.map(str::to_owned),
-            ..Scope::default()
-        });
-        let mut result = self.run_within_limits(statement, source, wanted, budget, began);
-        let notes = self.policy.replace_scope(Scope::default()).notes;
-        if let (Ok(result), Some(_)) = (&mut result, source.context) {
-            result.notes = notes;
+        let is_begin =
+            source.facts.transaction == Some(TransactionControl::Begin) && statement.is_explain() == 0;
+        let begins_privately = is_begin && self.begins_privately(source.sql);
+        let result = match self.link.is_private() {
+            true => self.run_privately(statement, source, wanted, budget, began),
+            false => self.run_in_scope(statement, source, wanted, budget, began),
+        };
+        if begins_privately && result.is_ok() {
+            self.begin_private();
         }
         if result.as_ref().is_err_and(|error| self.will_retry(error)) {
             return result;
@@ -99,6 +98,31 @@ impl Connection {
         });
         if let Some(sample) = sample {
             sample.finish(statement, &result, began);
+        }
+        result
+    }
+
+    /// Runs a statement with the scope that its procedures share.
+    pub(super) fn run_in_scope(
+        &self,
+        statement: &mut Statement<'_>,
+        source: Source<'_>,
+        wanted: Wanted,
+        budget: &mut Budget,
+        began: Instant,
+    ) -> Result<StatementResult, Error> {
+        // A change of the schema runs its procedures on another schema than the guard's.
+        let changes_rows = source.change.is_none() && !source.facts.is_command;
+        self.policy.replace_scope(Scope {
+            fingerprint: Fingerprint::of_guard(source.sql).filter(|_| changes_rows),
+            context: source.context.map(str::to_owned),
+            ..Scope::default()
+        });
+        let mut result = self.run_within_limits(statement, source, wanted, budget, began);
+        self.link.inputs().end_statement();
+        let notes = self.policy.replace_scope(Scope::default()).notes;
+        if let (Ok(result), Some(_)) = (&mut result, source.context) {
+            result.notes = notes;
         }
         result
     }
@@ -339,9 +363,7 @@ impl Connection {
         }
         // INVARIANT: a COMMIT that ends its transaction never fails as busy. Clients would retry it, and take
         // the retry for a success. Tested by `a_transaction_that_another_leader_has_overtaken_cannot_commit`.
-        let is_stale =
-            error.code() == Code::Sqlite(rusqlite::ffi::SQLITE_BUSY) && error.kind() == Kind::Conflict;
-        if step == Some(TransactionControl::Commit) && is_stale {
+        if step == Some(TransactionControl::Commit) && error.is_busy() {
             return Error::overtaken();
         }
         // The client meant to go on, also after a step with a savepoint.
@@ -374,8 +396,9 @@ impl Connection {
                 *lost = None;
                 Ok(())
             }
-            // The client ends its transaction here, and learns that it was lost.
-            Some(step) if step == TransactionControl::Commit || releases_all => {
+            // The client ends its transaction here, and learns that it was lost. After a conflict it must roll back, or
+            // it could take a repeated COMMIT for a success.
+            Some(step) if (step == TransactionControl::Commit || releases_all) && !error.is_busy() => {
                 let error = error.clone();
                 *lost = None;
                 Err(error)
@@ -423,8 +446,10 @@ impl Connection {
         let mut rows = statement.raw_query();
         let mut kept = Vec::new();
         let (mut returned, taken, mut spooler) = (0, budget.taken(), None);
+        self.concurrent.begin_rows(wanted);
         while let Some(row) = rows.next()? {
             returned += 1;
+            self.concurrent.note_row(row)?;
             if wanted != Wanted::Rows {
                 continue;
             }
@@ -554,7 +579,7 @@ pub(super) fn too_large() -> Error {
 }
 
 /// Names a write for the clients that wait for it. It has nothing of the client's own text.
-fn kind_of_write(sql: &str) -> &'static str {
+pub(super) fn kind_of_write(sql: &str) -> &'static str {
     const KINDS: [&str; 11] = [
         "CREATE INDEX",
         "CREATE UNIQUE INDEX",

@@ -39,6 +39,8 @@ pub struct Cost {
     pub calls: u64,
     /// How often it failed.
     pub errors: u64,
+    /// How often it had another result in the replay of a concurrent transaction.
+    pub conflicts: u64,
     /// Rows that it returned.
     pub rows: u64,
     /// Time of all calls.
@@ -64,6 +66,7 @@ impl Cost {
     fn merge(&mut self, cost: &Cost) {
         self.calls += cost.calls;
         self.errors += cost.errors;
+        self.conflicts += cost.conflicts;
         self.rows += cost.rows;
         self.total += cost.total;
         self.longest = self.longest.max(cost.longest);
@@ -119,6 +122,18 @@ fn fold_rare(shapes: &mut Shapes) {
 pub struct Statistics {
     shards: [Mutex<Shapes>; SHARDS],
     errors: Mutex<BTreeMap<&'static str, u64>>,
+    concurrency: Mutex<Concurrency>,
+}
+
+/// What became of concurrent transactions.
+#[derive(Clone, Debug, Default)]
+pub struct Concurrency {
+    /// Those that have begun.
+    pub begun: u64,
+    /// Those that took the write lock before their COMMIT.
+    pub locked_early: u64,
+    /// Those that conflicted, by the kind of the statement whose result had changed.
+    pub conflicts: BTreeMap<&'static str, u64>,
 }
 
 /// Counts what runs on the connections of one database.
@@ -136,6 +151,43 @@ impl Observer {
 
     /// A statement or a script ended.
     pub(super) fn ended(&self, sql: &str, took: Duration, outcome: Result<u64, &Error>) {
+        self.count(sql, |cost| {
+            cost.add(took, *outcome.as_ref().unwrap_or(&0), outcome.is_err())
+        });
+        if let Err(error) = outcome {
+            self.refused(error);
+        }
+    }
+
+    pub(super) fn began_concurrently(&self) {
+        self.statistics.concurrency.lock().begun += 1;
+    }
+
+    pub(super) fn locked_early(&self) {
+        self.statistics.concurrency.lock().locked_early += 1;
+    }
+
+    /// A concurrent transaction conflicted in this statement, or else with a change of the schema.
+    pub(super) fn conflicted(&self, sql: Option<&str>) {
+        let kind = sql.map_or("schema", |sql| match super::statement::kind_of_write(sql) {
+            "INSERT" => "insert",
+            "UPDATE" => "update",
+            "DELETE" => "delete",
+            _ => "select",
+        });
+        *self
+            .statistics
+            .concurrency
+            .lock()
+            .conflicts
+            .entry(kind)
+            .or_default() += 1;
+        if let Some(sql) = sql {
+            self.count(sql, |cost| cost.conflicts += 1);
+        }
+    }
+
+    fn count(&self, sql: &str, add: impl FnOnce(&mut Cost)) {
         let hashed = sql[..sql.floor_char_boundary(HASHED_BYTES_MAX)].trim();
         let fingerprint = xxh3_64(hashed.as_bytes()).max(1);
         let shape = Shape {
@@ -145,17 +197,12 @@ impl Observer {
         // By the database too: many have the same statements.
         let place = xxh3_64_with_seed(self.database.as_bytes(), fingerprint);
         let shard = &self.statistics.shards[place as usize % SHARDS];
-        {
-            let shapes = &mut *shard.lock();
-            let known = shapes.len() < SHAPES_MAX / SHARDS || shapes.contains_key(&shape);
-            let cost = shapes.entry(if known { shape } else { OTHERS }).or_default();
-            cost.add(took, *outcome.as_ref().unwrap_or(&0), outcome.is_err());
-            if !known && cost.calls.is_multiple_of(FOLD_AFTER) {
-                fold_rare(shapes);
-            }
-        }
-        if let Err(error) = outcome {
-            self.refused(error);
+        let shapes = &mut *shard.lock();
+        let known = shapes.len() < SHAPES_MAX / SHARDS || shapes.contains_key(&shape);
+        let cost = shapes.entry(if known { shape } else { OTHERS }).or_default();
+        add(cost);
+        if !known && cost.calls.is_multiple_of(FOLD_AFTER) {
+            fold_rare(shapes);
         }
     }
 
@@ -176,6 +223,11 @@ impl Statistics {
             }
         }
         all
+    }
+
+    /// The counts of concurrent transactions.
+    pub fn concurrency(&self) -> Concurrency {
+        self.concurrency.lock().clone()
     }
 
     /// Errors by code: SQLite's primary codes and a few of ours.

@@ -25,11 +25,21 @@ impl Connection {
     /// `waiting_for_the_write_lock_leaves_no_trace`.
     pub(super) fn admit_write(&self, statement: &Statement<'_>, facts: Facts) -> Result<(), Error> {
         let locks = facts.writes_rows || facts.transaction == Some(TransactionControl::Begin);
-        if !locks || statement.readonly() || statement.is_explain() != 0 || !self.link.lacks_write_lock() {
-            return Ok(());
+        match locks && !statement.readonly() && statement.is_explain() == 0 && self.must_lock_to_write() {
+            true => Err(self.needs_write_lock()),
+            false => Ok(()),
         }
+    }
+
+    /// Whether a write that began now would ask for the write lock before it has changed anything.
+    pub(super) fn must_lock_to_write(&self) -> bool {
+        self.link.lacks_write_lock() && !self.link.is_private()
+    }
+
+    /// Asks for the write lock, and returns the error with which the statement waits for it.
+    pub(super) fn needs_write_lock(&self) -> Error {
         self.link.request_write_lock();
-        Err(self.failed_with(ffi::SQLITE_BUSY_SNAPSHOT))
+        self.failed_with(ffi::SQLITE_BUSY_SNAPSHOT)
     }
 
     /// A statement ran that begins or ends a transaction or a savepoint.

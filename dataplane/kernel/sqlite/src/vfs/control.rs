@@ -2,9 +2,10 @@
 
 #![allow(unsafe_code, reason = "raw calls of SQLite's C interface")]
 
+use super::Link;
 use rusqlite::hooks::{AuthContext, Authorization};
 use rusqlite::{Connection, ffi};
-use std::ffi::c_int;
+use std::ffi::{CStr, c_char, c_int, c_void};
 use std::ptr;
 use std::sync::atomic::{AtomicPtr, Ordering};
 
@@ -51,6 +52,30 @@ pub fn memory_used(connection: &Connection) -> u64 {
 pub fn statement_bytes(connection: &Connection) -> u64 {
     // SAFETY: as above.
     read_status(unsafe { connection.handle() }, ffi::SQLITE_DBSTATUS_STMT_USED)
+}
+
+/// Bytes of its page cache, which has the pages that the open transaction has changed.
+pub(crate) fn cached_bytes(connection: &Connection) -> u64 {
+    // SAFETY: as above.
+    read_status(unsafe { connection.handle() }, ffi::SQLITE_DBSTATUS_CACHE_USED)
+}
+
+/// Lets the inputs of `link` choose the generated rowids of the connection that was opened on it.
+pub(super) fn choose_rowids(connection: &Connection, link: &Link) {
+    unsafe extern "C" fn choose(link: *mut c_void, table: *const c_char, next: i64) -> i64 {
+        // SAFETY: the connection's main file holds the link until the connection is closed.
+        let inputs = unsafe { &*link.cast_const().cast::<Link>() }.inputs();
+        if table.is_null() {
+            inputs.rowid_is_taken();
+            return next;
+        }
+        // SAFETY: the name is part of the schema, and ends with NUL.
+        inputs.rowid(unsafe { CStr::from_ptr(table) }.to_bytes(), next)
+    }
+    // SAFETY: the handle is open as long as `connection` is borrowed.
+    unsafe {
+        orion_libsqlite::orion_on_rowid(connection.handle(), choose, ptr::from_ref(link).cast_mut().cast())
+    }
 }
 
 /// The rows that the connection's statements have visited since it was opened.

@@ -23,6 +23,13 @@ pub struct Counters(Arc<Mutex<Corrections>>);
 /// The values of `total_changes()` and `changes()`.
 type Counts = (i64, i64);
 
+/// What a client saw of the counters and of its last rowid at one time.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Mark {
+    counts: Counts,
+    rowid: i64,
+}
+
 #[derive(Debug, Default)]
 struct Corrections {
     /// The changes that earlier clients and the service made.
@@ -79,14 +86,28 @@ impl Counters {
 
     /// Runs writes of the service, and keeps them out of the client's counters and its last rowid.
     pub(crate) fn hiding<T>(&self, connection: &Connection, work: impl FnOnce() -> T) -> T {
-        let (before, rowid) = (actual(connection), connection.last_insert_rowid());
+        let before = self.mark(connection);
         let done = work();
-        let (after, corrections) = (actual(connection), &mut *self.0.lock());
-        corrections.replaced = Some((after, corrections.apply(before).1));
-        corrections.foreign += after.0 - before.0;
-        // SAFETY: the handle is open as long as `connection` is borrowed.
-        unsafe { ffi::sqlite3_set_last_insert_rowid(connection.handle(), rowid) };
+        self.rewind(connection, before);
         done
+    }
+
+    pub(crate) fn mark(&self, connection: &Connection) -> Mark {
+        Mark {
+            counts: self.0.lock().apply(actual(connection)),
+            rowid: connection.last_insert_rowid(),
+        }
+    }
+
+    /// Keeps all writes since `mark` out of the client's counters and its last rowid.
+    pub(crate) fn rewind(&self, connection: &Connection, mark: Mark) {
+        let now = actual(connection);
+        *self.0.lock() = Corrections {
+            foreign: now.0 - mark.counts.0,
+            replaced: Some((now, mark.counts.1)),
+        };
+        // SAFETY: the handle is open as long as `connection` is borrowed.
+        unsafe { ffi::sqlite3_set_last_insert_rowid(connection.handle(), mark.rowid) };
     }
 }
 

@@ -22,6 +22,7 @@ use rusqlite::ffi::{self, sqlite3_file, sqlite3_int64, sqlite3_io_methods, sqlit
 use std::ffi::{CStr, CString, c_char, c_int, c_void};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::OnceLock;
+use std::time::SystemTime;
 use std::{mem, ptr, slice};
 
 /// The VFS's name.
@@ -52,7 +53,7 @@ fn register_once() -> c_int {
     let Some(default) = (unsafe { ffi::sqlite3_vfs_find(ptr::null()).as_ref() }) else {
         return ffi::SQLITE_ERROR;
     };
-    // Clock, sleep and randomness of the default, which use nothing but their arguments.
+    // The default's sleep and randomness use nothing but their arguments.
     let vfs = Box::leak(Box::new(sqlite3_vfs {
         iVersion: 2,
         szOsFile: mem::size_of::<File>() as c_int,
@@ -72,7 +73,7 @@ fn register_once() -> c_int {
         xSleep: default.xSleep,
         xCurrentTime: default.xCurrentTime,
         xGetLastError: default.xGetLastError,
-        xCurrentTimeInt64: default.xCurrentTimeInt64,
+        xCurrentTimeInt64: Some(current_time),
         xSetSystemCall: None,
         xGetSystemCall: None,
         xNextSystemCall: None,
@@ -84,6 +85,16 @@ fn register_once() -> c_int {
     }));
     // SAFETY: both were leaked, so that SQLite may keep them for ever; neither is the new default.
     unsafe { ffi::sqlite3_vfs_register(vfs, 0).max(ffi::sqlite3_vfs_register(private, 0)) }
+}
+
+/// Gives the Julian day in milliseconds.
+unsafe extern "C" fn current_time(_vfs: *mut sqlite3_vfs, out: *mut sqlite3_int64) -> c_int {
+    const UNIX_EPOCH_MS: i64 = 210_866_760_000_000;
+    let since_epoch = || SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
+    let now_ms = super::taped_time_ms().unwrap_or_else(since_epoch);
+    // SAFETY: SQLite passes the address of an integer.
+    unsafe { out.write(UNIX_EPOCH_MS + now_ms.cast_signed()) };
+    ffi::SQLITE_OK
 }
 
 static MAIN: sqlite3_io_methods = sqlite3_io_methods {

@@ -3,7 +3,7 @@
 //! SQLite passes only an error code from the file to the caller. The link keeps the cause as a [`Fault`],
 //! from which `sql::Error` is built.
 
-use super::{Backend, Quota, ReadError, Refusal, TempSpace};
+use super::{Backend, Inputs, Numbers, Quota, ReadError, Refusal, TempSpace};
 use orion_core::page::PageNo;
 use orion_heap::{Meter, Metered};
 use parking_lot::Mutex;
@@ -72,6 +72,8 @@ pub struct Link {
     /// The schema cookie of the pinned version, or [`NO_COOKIE`] until SQLite has read its header.
     pinned_cookie: AtomicU64,
     read_only: AtomicBool,
+    is_private: AtomicBool,
+    inputs: Inputs,
     needs_write_lock: AtomicBool,
     needs_blocking: AtomicBool,
     lacked_page: AtomicBool,
@@ -93,7 +95,14 @@ fn take_flag(flag: &AtomicBool) -> bool {
 impl Link {
     /// A link that no file uses yet.
     pub fn new(backend: Arc<dyn Backend>, settings: Settings) -> Arc<Link> {
+        Link::sharing(backend, settings, Arc::default())
+    }
+
+    /// The same for a connection that shares the `numbers` of its database with others.
+    pub(crate) fn sharing(backend: Arc<dyn Backend>, settings: Settings, numbers: Arc<Numbers>) -> Arc<Link> {
         Arc::new(Link {
+            inputs: Inputs::new(numbers),
+            is_private: AtomicBool::new(false),
             backend,
             meter: Meter::new(settings.heap_bytes, settings.heap.clone()),
             transaction_bytes: AtomicU64::new(settings.transaction_bytes),
@@ -166,6 +175,24 @@ impl Link {
     /// The connection that runs on this thread.
     pub(super) fn current() -> Option<Arc<Link>> {
         CURRENT.with_borrow(Clone::clone)
+    }
+
+    /// Calls `work` with the connection that runs on this thread, if there is one.
+    pub(super) fn with_current<T>(work: impl FnOnce(&Link) -> Option<T>) -> Option<T> {
+        CURRENT.with_borrow(|current| work(current.as_deref()?))
+    }
+
+    pub(crate) fn inputs(&self) -> &Inputs {
+        &self.inputs
+    }
+
+    /// Sets whether the open transaction may change pages without the write lock. It then cannot commit them.
+    pub(crate) fn set_private(&self, is_private: bool) {
+        self.is_private.store(is_private, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_private(&self) -> bool {
+        self.is_private.load(Ordering::Relaxed)
     }
 
     /// Where the connection reads from and commits to.

@@ -21,6 +21,8 @@ use std::sync::Arc;
 pub(super) struct MainFile {
     link: Arc<Link>,
     lock: c_int,
+    /// Whether the backend has granted the RESERVED lock. It has not in a private transaction.
+    is_reserved: bool,
     pinned: Option<Pinned>,
     pending: Option<Pending>,
     spill: Option<Box<Spill>>,
@@ -66,6 +68,7 @@ impl MainFile {
         MainFile {
             link,
             lock: ffi::SQLITE_LOCK_NONE,
+            is_reserved: false,
             pinned: None,
             pending: None,
             spill: None,
@@ -286,7 +289,10 @@ impl MainFile {
             self.lock = ffi::SQLITE_LOCK_SHARED;
         }
         if level >= ffi::SQLITE_LOCK_RESERVED && self.lock < ffi::SQLITE_LOCK_RESERVED {
-            self.reserve()?;
+            if !self.link.is_private() {
+                self.reserve()?;
+                self.is_reserved = true;
+            }
             self.lock = ffi::SQLITE_LOCK_RESERVED;
         }
         self.lock = level;
@@ -300,7 +306,9 @@ impl MainFile {
         }
         if self.lock >= ffi::SQLITE_LOCK_RESERVED && level < ffi::SQLITE_LOCK_RESERVED {
             (self.pending, self.spill) = (None, None);
-            self.link.backend().release();
+            if mem::take(&mut self.is_reserved) {
+                self.link.backend().release();
+            }
         }
         if level < ffi::SQLITE_LOCK_SHARED {
             self.pinned = None;
@@ -380,6 +388,11 @@ impl MainFile {
         let Some(mut batch) = batch? else {
             return Ok(());
         };
+        // INVARIANT: private pages never commit, because their version may be outdated. Tested by
+        // `a_private_transaction_cannot_commit`.
+        if !self.is_reserved {
+            return Err(Fault::Protocol("a commit without the write lock"));
+        }
         batch.bytes_max = self.link.transaction_bytes();
         let view = self.link.backend().commit(batch).map_err(Fault::Refused)?;
         self.link.set_committed();

@@ -6,6 +6,7 @@ use orion_core::page::{Extent, Image, PageNo};
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 /// One version, immutable.
 pub(crate) struct Version {
@@ -37,7 +38,7 @@ struct State {
 /// One connection's end. A writer sees pending versions, a reader does not.
 pub(crate) struct MemoryBackend {
     state: Arc<Mutex<State>>,
-    writer: bool,
+    writer: Arc<AtomicBool>,
 }
 
 impl Default for Memory {
@@ -72,18 +73,19 @@ impl Memory {
 
     /// A backend that reads the newest version, pending or not, and writes.
     pub fn writer(&self) -> Arc<dyn Backend> {
-        self.backend(true)
+        self.stream(&Arc::new(true.into()))
     }
 
     /// A backend that reads the newest durable version and never gets the write lock.
     pub fn reader(&self) -> Arc<dyn Backend> {
-        self.backend(false)
+        self.stream(&Arc::default())
     }
 
-    fn backend(&self, writer: bool) -> Arc<dyn Backend> {
+    /// A backend that is a writer while the flag is set, and otherwise a reader.
+    pub fn stream(&self, has_write_lock: &Arc<AtomicBool>) -> Arc<dyn Backend> {
         Arc::new(MemoryBackend {
             state: Arc::clone(&self.state),
-            writer,
+            writer: Arc::clone(has_write_lock),
         })
     }
 
@@ -201,7 +203,7 @@ impl Backend for MemoryBackend {
         if let Some(error) = state.fail_begin.take() {
             return Err(error);
         }
-        let at = if self.writer {
+        let at = if self.writer.load(Relaxed) {
             state.versions.len() - 1
         } else {
             state.durable
@@ -214,7 +216,7 @@ impl Backend for MemoryBackend {
         if let Some(refusal) = state.refuse_reserve.take() {
             return Err(refusal);
         }
-        if !self.writer || state.reserved {
+        if !self.writer.load(Relaxed) || state.reserved {
             return Err(Refusal::NoWriteLock);
         }
         let newest = state.newest() as Arc<dyn View>;
@@ -226,7 +228,12 @@ impl Backend for MemoryBackend {
     }
 
     fn lacks_turn(&self) -> bool {
-        !self.writer
+        !self.writer.load(Relaxed)
+    }
+
+    fn is_settled(&self) -> bool {
+        let state = self.state.lock();
+        !state.reserved && state.durable == state.versions.len() - 1
     }
 
     fn commit(&self, batch: Batch) -> Result<Arc<dyn View>, Refusal> {

@@ -17,6 +17,9 @@
 //! SQLite then writes its journal to a temporary file, and its pages go to a `spill`, which only this
 //! transaction reads. `COMMIT_PHASETWO` commits the spill, and the end of the write lock discards it.
 //!
+//! A *private* transaction skips the backend in step 2, and cannot take step 4. A concurrent transaction runs as one
+//! until its replay.
+//!
 //! INVARIANT: only `Backend::commit` changes a database. No journal outlives its transaction, WAL files
 //! cannot be opened, and pragmas that would need them are refused (`pragma`). Tested by
 //! `a_write_outside_of_a_batch_is_private_until_its_commit`.
@@ -27,7 +30,7 @@
 //! drop its cache. Tested by `a_large_transaction_that_is_refused_leaves_nothing_in_the_cache`.
 //! INVARIANT: no panic unwinds into SQLite. A panic becomes an error and poisons the connection.
 //!
-//! `main_file`, `spill`, `temp_file`, `scratch`, `pragma`, `quota` and `link` are safe code and make the
+//! `main_file`, `spill`, `temp_file`, `scratch`, `pragma`, `inputs`, `numbers` and `link` are safe code and make the
 //! decisions. `ffi`, `allocator`, `control`, `counters`, `function`, `heap`, `matches`, `on_demand`,
 //! `preupdate`, `private_file`, `private_statement`, `table` and `table_function` use the C interface, and are the only
 //! unsafe code of the product.
@@ -39,11 +42,13 @@ mod deprecated;
 mod ffi;
 mod function;
 mod heap;
+mod inputs;
 mod link;
 mod main_file;
 mod matches;
 #[cfg(any(test, feature = "testing"))]
 pub mod memory;
+mod numbers;
 mod on_demand;
 mod pragma;
 mod preupdate;
@@ -60,17 +65,22 @@ mod temp_space;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use control::cached_bytes;
 pub use control::{
     is_keyword, memory_used, reset_cache, rows_visited, set_authorizer, statement_bytes, watch,
 };
 pub use counters::Counters;
+pub(crate) use counters::Mark;
 #[cfg(test)]
 pub(crate) use function::without_sqlites_chance;
 pub use function::{Answer, Answers, Argument, Buffer, Call, Failure, Function, IsOver, Reads, add_function};
+pub(crate) use inputs::{Inputs, Tape, fill_random, random_bytes, taped_time_ms};
 pub use link::{Fault, Link, Settings};
 pub(crate) use main_file::code_of_refusal;
 #[allow(deprecated, reason = "released API")]
 pub use matches::{Auxiliary, FoundRow, Match, add_auxiliaries};
+pub use numbers::Numbers;
+pub(crate) use numbers::Registration;
 pub(crate) use on_demand::{Caller, add_functions_on_demand};
 pub use orion_core::backend::{Backend, Batch, ReadError, Refusal, SpilledPages, View};
 pub use orion_heap::{Held, Quota, STACK_BYTES, for_nobody};

@@ -2,7 +2,7 @@
 
 #![allow(unsafe_code, reason = "calls on the connection that runs a function")]
 
-use super::Caller;
+use super::{Caller, Inputs};
 use orion_extension::{Host, Scope, Site};
 use rusqlite::functions::FunctionFlags;
 use rusqlite::{Connection, Statement, ffi};
@@ -20,6 +20,10 @@ pub(crate) trait Surroundings: Send + Sync {
 
     fn format_level(&self) -> u32 {
         orion_core::entry::FORMAT_LEVEL
+    }
+
+    fn inputs(&self) -> Option<&Inputs> {
+        None
     }
 }
 
@@ -102,6 +106,17 @@ impl Site for Place<'_> {
 
     fn format_level(&self) -> u32 {
         self.surroundings.format_level()
+    }
+
+    fn draw_number(&self, sequence: &str, next: i64, step: i64) -> i64 {
+        let inputs = self.surroundings.inputs();
+        inputs.map_or(next, |inputs| inputs.number(sequence, next, step))
+    }
+
+    fn set_number(&self, sequence: &str, last: i64) {
+        if let Some(inputs) = self.surroundings.inputs() {
+            inputs.set_number(sequence, last);
+        }
     }
 
     fn scope(&self) -> &Mutex<Scope> {

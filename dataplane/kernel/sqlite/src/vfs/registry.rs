@@ -28,6 +28,7 @@ pub fn open(link: &Arc<Link>) -> rusqlite::Result<Connection> {
     let opened = link.run(|| Connection::open_with_flags_and_vfs(format!("file:{token}"), flags, ffi::NAME));
     WAITING.lock().remove(&token);
     let connection = opened?;
+    super::control::choose_rowids(&connection, link);
     link.run(|| settle(&connection, link))?;
     Ok(connection)
 }

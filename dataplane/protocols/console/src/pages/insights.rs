@@ -34,6 +34,7 @@ fn report(insights: &Insights, page: Option<usize>) -> Markup {
         "#p99",
         "#Full scans",
         "#Errors",
+        "#Conflicts",
     ];
     html! {
         @if insights.sample_rate == 0.0 {
@@ -72,6 +73,7 @@ fn row(statement: &StatementInsight, all_ms: f64) -> Markup {
             td.number { (format::milliseconds(statement.p99_ms)) }
             td.number { (flagged(Tone::Warn, statement.full_scans)) }
             td.number { (flagged(Tone::Bad, statement.errors)) }
+            td.number { (flagged(Tone::Warn, statement.conflicts)) }
         }
     }
 }

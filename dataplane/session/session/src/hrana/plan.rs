@@ -205,7 +205,7 @@ impl Call {
 
     /// Recognizes the forms that clients generate.
     fn begins_deferred(&self) -> bool {
-        let forms = ["BEGIN", "BEGIN DEFERRED", "BEGIN TRANSACTION"];
+        let forms = ["BEGIN", "BEGIN CONCURRENT", "BEGIN DEFERRED", "BEGIN TRANSACTION"];
         forms.iter().any(|form| self.sql.eq_ignore_ascii_case(form))
     }
 }

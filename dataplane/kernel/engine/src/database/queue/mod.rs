@@ -50,6 +50,7 @@ use long_writes::Storing;
 use orion_api::{Code, Version};
 use orion_group::group::{self, Group, Groups};
 use orion_sqlite::sql::Observer;
+use orion_sqlite::vfs::Numbers;
 use pacing::Pacing;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -65,6 +66,8 @@ pub(super) use long_writes::AwaitsCommit;
 pub(super) struct Queue {
     /// The quotas that all connections to this database share.
     pub(super) quotas: Quotas,
+    /// The counters from which they draw generated ids.
+    pub(super) numbers: Arc<Numbers>,
     pub(super) database: Arc<group::Database>,
     pub(super) group: Arc<Group>,
     /// All groups of the node. Their overlays share one memory limit.
@@ -208,6 +211,7 @@ impl Queue {
         );
         Arc::new(Queue {
             quotas: Quotas::new(&options),
+            numbers: Arc::default(),
             throttle: Throttle::new(options.cpu_quota_cores, Arc::clone(&counters.contention)),
             database,
             group,

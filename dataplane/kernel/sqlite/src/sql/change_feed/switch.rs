@@ -36,8 +36,11 @@ pub(in crate::sql) enum Switch {
 }
 
 impl Switch {
-    /// Reads the tokens after the pragma's name. `None` if the pragma has no value.
-    pub(in crate::sql) fn parse<'a>(rest: impl Iterator<Item = Token<'a>>) -> Result<Option<Switch>, Error> {
+    /// Reads the tokens after a pragma's name. `None` if the pragma has no value.
+    pub(in crate::sql) fn parse<'a>(
+        name: Token<'_>,
+        rest: impl Iterator<Item = Token<'a>>,
+    ) -> Result<Option<Switch>, Error> {
         let value = match Vec::from_iter(rest.take(4).map(|token| token.text))[..] {
             [] => return Ok(None),
             ["=", value] | ["(", value, ")"] => unquoted(value).to_ascii_lowercase(),
@@ -46,7 +49,10 @@ impl Switch {
         match value.as_str() {
             "on" | "true" | "yes" | "1" => Ok(Some(Switch::On)),
             "off" | "false" | "no" | "0" => Ok(Some(Switch::Off)),
-            _ => Err(Error::syntax("PRAGMA change_feed must be set to on or off")),
+            _ => Err(Error::syntax(format!(
+                "PRAGMA {} must be set to on or off",
+                name.text
+            ))),
         }
     }
 

@@ -9,17 +9,15 @@ use super::Error;
 use super::alter_column::AlterColumn;
 use super::change_feed::{self, Switch};
 use super::schema_change::SchemaChange;
-use super::spatial;
 use super::vector::VectorIndex;
+use super::{concurrent, spatial};
 use tokens::Token;
 
 /// What runs in place of a statement.
 #[derive(Debug)]
 pub(super) enum Translation {
-    /// `BEGIN CONCURRENT` is a deferred transaction. A database has one writer at a time.
-    BeginDeferred,
-    /// `PRAGMA change_feed` without a value.
-    QueryFeed,
+    /// Another statement of SQLite's.
+    Text(&'static str),
     SchemaChange(Box<SchemaChange>),
 }
 
@@ -27,15 +25,14 @@ impl Translation {
     /// The statement that SQLite prepares instead.
     pub(super) fn substitute(&self) -> &'static str {
         match self {
-            Translation::BeginDeferred => "BEGIN DEFERRED",
-            Translation::QueryFeed => change_feed::QUERY,
+            Translation::Text(text) => text,
             Translation::SchemaChange(_) => SchemaChange::PLACEHOLDER,
         }
     }
 
     pub(super) fn into_change(self) -> Option<Box<SchemaChange>> {
         match self {
-            Translation::BeginDeferred | Translation::QueryFeed => None,
+            Translation::Text(_) => None,
             Translation::SchemaChange(change) => Some(change),
         }
     }
@@ -52,7 +49,7 @@ pub(super) fn translate(sql: &str) -> Result<Option<Translation>, Error> {
         let is_concurrent = next_is(&["CONCURRENT"]) == Some(true)
             && next_is(&["TRANSACTION"]) != Some(false)
             && next_is(&[]).is_none();
-        return Ok(is_concurrent.then_some(Translation::BeginDeferred));
+        return Ok(is_concurrent.then_some(Translation::Text("BEGIN DEFERRED")));
     } else if first.is("ALTER") {
         AlterColumn::parse(sql)?.map(SchemaChange::AlterColumn)
     } else if first.is("CREATE") && next_is(&["INDEX", "UNIQUE"]) == Some(true) {
@@ -61,10 +58,17 @@ pub(super) fn translate(sql: &str) -> Result<Option<Translation>, Error> {
             Some(index) => Some(SchemaChange::CreateSpatialIndex(index, statement())),
             None => VectorIndex::parse(sql)?.map(SchemaChange::CreateVectorIndex),
         }
-    } else if first.is("PRAGMA") && next_is(&["change_feed"]) == Some(true) {
-        match Switch::parse(tokens)? {
-            Some(switch) => Some(SchemaChange::SwitchFeed(switch)),
-            None => return Ok(Some(Translation::QueryFeed)),
+    } else if first.is("PRAGMA") {
+        match tokens.next() {
+            Some(name) if name.is("change_feed") => match Switch::parse(name, tokens)? {
+                Some(switch) => Some(SchemaChange::SwitchFeed(switch)),
+                None => return Ok(Some(Translation::Text(change_feed::QUERY))),
+            },
+            Some(name) if name.is("concurrent_transactions") => {
+                let statement = concurrent::default_statement(Switch::parse(name, tokens)?);
+                return Ok(Some(Translation::Text(statement)));
+            }
+            _ => None,
         }
     } else {
         None

@@ -1,4 +1,5 @@
 //! `random()` and `randomblob(N)` from a per-thread generator (`rand::rng`: ChaCha12, seeded by the system).
+//! A statement of a concurrent transaction has a generator of its own, so that its replay gets the same values.
 //!
 //! SQLite's versions share one generator and one lock across the process. A caller could wait for another
 //! database to fill a large blob, or for a descheduled query that holds the lock. An inline statement would
@@ -10,8 +11,9 @@
 //! at a time.
 
 use super::Steps;
-use crate::vfs::{Answer, Answers, Argument, Buffer, Call, Failure, Function, Reads};
-use rand::RngExt;
+use crate::vfs::{
+    Answer, Answers, Argument, Buffer, Call, Failure, Function, Reads, fill_random, random_bytes,
+};
 
 pub(super) static RANDOM: Function = Function {
     name: c"random",
@@ -19,7 +21,7 @@ pub(super) static RANDOM: Function = Function {
     reads: Reads::Integers,
     answers: Answers::ByChance,
     // Exclude i64::MIN, on which `abs` fails.
-    run: |_| Ok(Answer::Integer(rand::random::<i64>().max(-i64::MAX))),
+    run: |_| Ok(Answer::Integer(i64::from_ne_bytes(random_bytes()).max(-i64::MAX))),
 };
 
 pub(super) static RANDOM_BLOB: Function = Function {
@@ -46,11 +48,12 @@ fn random_blob<'a>(call: &Call<'a>) -> Result<Answer<'a>, Failure> {
         return Err(Failure::TooBig);
     }
     let mut blob = Buffer::with_capacity(length)?;
-    let (mut steps, mut generator, mut piece) = (Steps::of(call), rand::rng(), [0; PIECE_BYTES]);
+    let mut steps = Steps::of(call);
+    let mut piece = [0; PIECE_BYTES];
     while blob.len() < length {
         steps.take(PIECE_BYTES / STEP_BYTES)?;
         let piece = &mut piece[..PIECE_BYTES.min(length - blob.len())];
-        generator.fill(piece);
+        fill_random(piece);
         blob.push(piece)?;
     }
     Ok(Answer::Blob(blob))

@@ -3,7 +3,9 @@
 //!
 //! Random values are safe to replicate, because the log carries pages and not statements.
 
-use crate::vfs::{Answer, Answers, Argument, Buffer, Call, Failure, Function, Reads};
+use crate::vfs::{
+    Answer, Answers, Argument, Buffer, Call, Failure, Function, Reads, random_bytes, taped_time_ms,
+};
 use orion_core::clock::now_ms;
 use std::ffi::CStr;
 use uuid::{Builder, Uuid};
@@ -13,7 +15,8 @@ pub(super) static FUNCTIONS: [Function; 7] = [
     generator(c"uuid4", version_4),
     generator(c"gen_random_uuid", version_4),
     generator(c"uuid7", |_| {
-        text(Builder::from_unix_timestamp_millis(now_ms(), &rand::random()).into_uuid())
+        let time_ms = taped_time_ms().unwrap_or_else(now_ms);
+        text(Builder::from_unix_timestamp_millis(time_ms, &random_bytes()).into_uuid())
     }),
     converter(c"uuid_str", |call| argument(call).map_or(Ok(Answer::Null), text)),
     converter(c"uuid_blob", |call| match argument(call) {
@@ -51,7 +54,7 @@ const fn converter(name: &'static CStr, run: Run) -> Function {
 }
 
 fn version_4<'a>(_: &Call<'a>) -> Result<Answer<'a>, Failure> {
-    text(Builder::from_random_bytes(rand::random()).into_uuid())
+    text(Builder::from_random_bytes(random_bytes()).into_uuid())
 }
 
 fn text<'a>(uuid: Uuid) -> Result<Answer<'a>, Failure> {

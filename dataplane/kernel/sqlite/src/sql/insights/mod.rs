@@ -103,17 +103,34 @@ impl Connection {
         let Some((insights, database)) = &self.options.insights else {
             return Ok(None);
         };
-        if insights.sample_rate < 1.0 && !rand::random_bool(insights.sample_rate) {
+        if self.concurrent.is_replaying()
+            || (insights.sample_rate < 1.0 && !rand::random_bool(insights.sample_rate))
+        {
             return Ok(None);
         }
-        let weight = insights.sample_rate.recip();
+        Ok(Some(Sample {
+            entry: self.entry_of(sql, insights, database)?,
+            weight: insights.sample_rate.recip(),
+        }))
+    }
+
+    /// Counts a conflict of a concurrent transaction for its statement. Conflicts are not sampled.
+    pub(super) fn record_conflict(&self, sql: &str) {
+        if let Some((insights, database)) = &self.options.insights
+            && let Ok(entry) = self.entry_of(sql, insights, database)
+        {
+            entry.profile.lock().add_conflict();
+        }
+    }
+
+    fn entry_of(&self, sql: &str, insights: &Insights, database: &DatabaseId) -> Result<Arc<Entry>, Error> {
         let sql = &sql[..sql.floor_char_boundary(SQL_BYTES_MAX)];
         let (hash, mut known) = (xxh3_64(sql.as_bytes()), self.fingerprints.borrow_mut());
         if let Some(entry) = known
             .get(&hash)
             .and_then(|it| insights.entries.get(&(*database, *it)))
         {
-            return Ok(Some(Sample { entry, weight }));
+            return Ok(entry);
         }
         let has_column =
             |table: &str, column: &str| self.inner.column_exists(None, table, column) == Ok(true);
@@ -131,7 +148,7 @@ impl Connection {
             let profile = Mutex::default();
             Ok::<_, Infallible>(Arc::new(Entry { text, profile }))
         });
-        Ok(Some(Sample { entry, weight }))
+        Ok(entry)
     }
 }
 

@@ -20,6 +20,8 @@ pub(super) struct Call {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Profile {
     errors: f64,
+    #[serde(default)]
+    conflicts: u64,
     rows: f64,
     full_scans: f64,
     total_ms: f64,
@@ -38,8 +40,12 @@ impl Profile {
         self.total_ms += weight * micros / 1e3;
     }
 
+    pub(super) fn add_conflict(&mut self) {
+        self.conflicts += 1;
+    }
+
     pub(super) fn is_empty(&self) -> bool {
-        self.calls.is_empty()
+        self.calls.is_empty() && self.conflicts == 0
     }
 
     /// The time of all calls.
@@ -50,6 +56,7 @@ impl Profile {
     /// Adds the calls that another node has recorded.
     pub fn merge(&mut self, other: &Profile) {
         self.errors += other.errors;
+        self.conflicts += other.conflicts;
         self.rows += other.rows;
         self.full_scans += other.full_scans;
         self.total_ms += other.total_ms;
@@ -66,6 +73,7 @@ impl Profile {
             statement,
             calls: calls.round() as u64,
             errors: self.errors.round() as u64,
+            conflicts: self.conflicts,
             rows: self.rows.round() as u64,
             full_scans: self.full_scans.round() as u64,
             total_ms: (self.total_ms * 1e3).round() / 1e3,

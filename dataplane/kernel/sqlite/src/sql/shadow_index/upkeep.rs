@@ -104,7 +104,7 @@ impl Connection {
         let effect = Effect::of(sql);
         let reindexed = effect.is_none().then(|| reindexed(sql)).flatten();
         let effect = effect.or(reindexed.as_ref().map(|_| Effect::Schema));
-        let effect = effect.filter(|_| !self.link.is_read_only() && !self.link.lacks_write_lock());
+        let effect = effect.filter(|_| !self.link.is_read_only() && !self.must_lock_to_write());
         let Some(effect) = effect else {
             return step();
         };

@@ -3,6 +3,7 @@
 mod added_functions;
 mod alter_column;
 mod change_feed;
+mod concurrent;
 mod denied;
 mod dialect;
 mod dump;
