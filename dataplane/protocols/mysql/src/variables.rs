@@ -43,7 +43,7 @@ enum Rule {
 }
 
 #[rustfmt::skip]
-const SYSTEM: [(&str, &str, Rule); 56] = [
+const SYSTEM: [(&str, &str, Rule); 57] = [
     ("auto_increment_increment", "1", Rule::Fixed),
     ("auto_increment_offset", "1", Rule::Fixed),
     ("autocommit", "ON", Rule::Switch),
@@ -81,6 +81,7 @@ const SYSTEM: [(&str, &str, Rule); 56] = [
     ("net_buffer_length", "16384", Rule::Fixed),
     ("net_read_timeout", "30", Rule::Count),
     ("net_write_timeout", "60", Rule::Count),
+    ("orion_concurrent_transactions", "AUTO", Rule::OneOf("AUTO,ON,OFF")),
     ("performance_schema", "OFF", Rule::Fixed),
     ("read_only", "OFF", Rule::Fixed),
     ("session_track_schema", "OFF", Rule::Switch),
@@ -174,7 +175,7 @@ fn find(list: &'static str, word: &str) -> Option<&'static str> {
 
 /// The text of a new value, if the variable can have it.
 fn accepted(default: &str, rule: Rule, value: &Value) -> Option<String> {
-    let is_switch = matches!(default, "ON" | "OFF");
+    let is_switch = matches!(default, "ON" | "OFF" | "AUTO");
     let text = match value {
         Value::Integer(flag @ (0 | 1)) if is_switch => ["OFF", "ON"][*flag as usize].to_owned(),
         Value::Integer(integer) => integer.to_string(),
@@ -330,6 +331,12 @@ impl Variables {
 
     pub fn is_read_only(&self) -> bool {
         self.text("transaction_read_only") == Some("ON")
+    }
+
+    /// Whether a transaction is concurrent. `None` leaves it to the database's default.
+    pub fn is_concurrent(&self) -> Option<bool> {
+        let value = self.text("orion_concurrent_transactions");
+        value.filter(|value| *value != "AUTO").map(|value| value == "ON")
     }
 
     /// Whether all reads of a transaction see one state.

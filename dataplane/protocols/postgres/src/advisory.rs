@@ -145,7 +145,12 @@ impl Executor {
         is_of_transaction: bool,
         waits: bool,
     ) -> Result<bool, Error> {
-        let (has_write_lock, Advisory { holder, held }) = (self.has_write_lock(), &mut self.advisory);
+        let has_write_lock = self.has_write_lock();
+        if has_write_lock && is_of_transaction {
+            // A concurrent transaction has written without it.
+            self.lock_within(None).await?;
+        }
+        let Advisory { holder, held } = &mut self.advisory;
         if held.len() >= HELD_MAX {
             return Err(Error::new(
                 state::OUT_OF_MEMORY,

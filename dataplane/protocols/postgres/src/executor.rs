@@ -7,6 +7,7 @@
 
 use crate::advisory::Advisory;
 use crate::channels::Channels;
+use crate::concurrent::KnownDefault;
 use crate::error::{Error, state};
 use crate::rows::{self, Basis, Column, Output};
 use crate::settings::Settings;
@@ -16,7 +17,7 @@ use crate::values::Kind;
 use orion_api::Value;
 use orion_api::hrana::Statement;
 use orion_session::{Gateway, Login};
-use orion_sql_executor::{Options, Savepoint, Stream, now_micros};
+use orion_sql_executor::{Begin, Options, Savepoint, Stream, now_micros};
 use pgwire::messages::response::TransactionStatus;
 use std::sync::Arc;
 use std::time::Duration;
@@ -77,14 +78,15 @@ pub(crate) struct Executor {
     /// The time of `now()`, in microseconds.
     pub began_at: Option<i64>,
     pub transaction: Option<Transaction>,
+    pub known_default: Option<KnownDefault>,
     last_insert_rowid: i64,
 }
 
 #[derive(Default)]
 pub(crate) struct Transaction {
     is_explicit: bool,
-    sqlite: orion_sql_executor::Transaction,
-    /// Whether SQLite was told to take the write lock.
+    pub sqlite: orion_sql_executor::Transaction,
+    /// Whether SQLite was told to take the write lock. A concurrent transaction may not have it yet.
     has_write_lock: bool,
     has_savepoints: bool,
     /// Whether it has the savepoint [`START`].
@@ -109,6 +111,7 @@ impl Executor {
             named: Named::default(),
             postponed: Postponed::None,
             transaction: None,
+            known_default: None,
             last_insert_rowid: 0,
         }
     }
@@ -139,6 +142,7 @@ impl Executor {
             && !self.stream.is_pinned()
             && !self.settings.is_read_only()
             && !self.settings.is_serializable()
+            && self.settings.is_concurrent() != Some(true)
             && self.settings.lock_timeout().is_none()
     }
 
@@ -353,24 +357,32 @@ impl Executor {
         let is_explicit = self.status() != TransactionStatus::Idle;
         let is_read_only = self.settings.is_read_only();
         let is_alone = is_last && work.statements.len() == 1 && !work.is_impatient;
+        let is_concurrent = self.is_concurrent().await?;
         let needs_transaction = match work.effect {
             _ if work.is_apart => is_read_only,
-            Effect::Reads => work.has_tables && is_explicit && self.settings.is_serializable(),
+            Effect::Reads => {
+                work.has_tables && is_explicit && (is_concurrent || self.settings.is_serializable())
+            }
             // Some of these fail or do nothing in a transaction.
             Effect::Maintains => is_explicit || is_read_only,
             Effect::Locks | Effect::Writes => is_explicit || is_read_only || !is_alone,
         };
         let begin = match work.effect {
             _ if !needs_transaction => Vec::new(),
-            Effect::Reads | Effect::Maintains => self.begin_statements(Lock::Deferred),
+            Effect::Reads | Effect::Maintains | Effect::Writes if is_concurrent => {
+                self.begin_statements(Begin::Concurrent)
+            }
+            Effect::Reads | Effect::Maintains => self.begin_statements(Begin::Deferred),
             _ if let Some(patience) = work
                 .is_impatient
                 .then_some(NOWAIT)
                 .or_else(|| self.lock_timeout()) =>
             {
-                Box::pin(self.lock_within(patience)).await.map(|()| Vec::new())?
+                Box::pin(self.lock_within(Some(patience)))
+                    .await
+                    .map(|()| Vec::new())?
             }
-            Effect::Locks | Effect::Writes => self.begin_statements(Lock::Immediate),
+            Effect::Locks | Effect::Writes => self.lock_statements(),
         };
         if let Some(transaction) = self
             .transaction
@@ -415,17 +427,17 @@ impl Executor {
             .filter(|_| self.settings.dialect() == crate::Dialect::Postgres && !self.stream.is_pinned())
     }
 
-    /// Begins SQLite's transaction with the write lock, unless it has begun. After a timeout it has not, so a
-    /// rollback to a savepoint still works.
-    pub async fn lock_within(&mut self, patience: Duration) -> Result<(), Error> {
+    /// Runs the [`Executor::lock_statements`]. A transaction that had not begun has not begun after a timeout either,
+    /// so a rollback to a savepoint still works.
+    pub async fn lock_within(&mut self, patience: Option<Duration>) -> Result<(), Error> {
         let before = self.transaction.get_or_insert_default().sqlite.clone();
-        let mut begin = self.begin_statements(Lock::Immediate);
+        let mut begin = self.lock_statements();
         let Some(last) = begin.pop() else {
             return Ok(());
         };
         let options = Options {
             stays_open: true,
-            timeout: Some(patience),
+            timeout: patience,
             awaits_lock: true,
             ..Options::default()
         };
@@ -533,16 +545,28 @@ impl Executor {
     }
 
     /// Returns the statements that begin SQLite's transaction, unless it has begun. The caller must run them.
-    fn begin_statements(&mut self, lock: Lock) -> Vec<String> {
-        let begin = self.begin_statement(lock);
+    fn begin_statements(&mut self, begin: Begin) -> Vec<String> {
+        let begin = self.unless_read_only(begin);
         self.transaction.get_or_insert_default().sqlite.begin(begin)
     }
 
-    fn begin_statement(&self, lock: Lock) -> &'static str {
-        match lock {
-            _ if self.settings.is_read_only() => "BEGIN TRANSACTION READONLY",
-            Lock::Deferred => "BEGIN",
-            Lock::Immediate => "BEGIN IMMEDIATE",
+    /// Returns the statements that begin SQLite's transaction with the write lock, or that give the lock to a
+    /// concurrent one. The caller must run them.
+    fn lock_statements(&mut self) -> Vec<String> {
+        let mut statements = self.begin_statements(Begin::Immediate);
+        statements.extend(
+            self.transaction
+                .iter()
+                .flat_map(|transaction| transaction.sqlite.lock()),
+        );
+        statements
+    }
+
+    fn unless_read_only(&self, begin: Begin) -> Begin {
+        if self.settings.is_read_only() {
+            Begin::ReadOnly
+        } else {
+            begin
         }
     }
 
@@ -556,7 +580,7 @@ impl Executor {
             transaction.has_start = transaction.sqlite.mark_start(START);
         }
         let mut begin = if lock == Lock::Immediate {
-            self.begin_statements(lock)
+            self.lock_statements()
         } else {
             Vec::new()
         };
@@ -582,10 +606,13 @@ impl Executor {
 
     pub async fn savepoint(&mut self, command: Savepoint, name: &str) -> Result<(), Error> {
         self.channels.forget_sent();
-        let (begin, timeout) = (
-            self.begin_statement(Lock::Deferred),
-            self.settings.statement_timeout(),
-        );
+        let begin = if self.is_concurrent().await? {
+            Begin::Concurrent
+        } else {
+            Begin::Deferred
+        };
+        let begin = self.unless_read_only(begin);
+        let timeout = self.settings.statement_timeout();
         let transaction = self.transaction.get_or_insert_default();
         transaction
             .sqlite

@@ -18,6 +18,7 @@
 mod advisory;
 mod catalog;
 mod channels;
+mod concurrent;
 mod connection;
 mod copy;
 mod error;

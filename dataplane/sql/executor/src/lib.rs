@@ -23,7 +23,7 @@ pub use memory::{Charge, Memory};
 pub use past::Present;
 pub use schemas::{Belief, Caches, Translation};
 pub use stream::{Options, Stream};
-pub use transaction::{Savepoint, Transaction};
+pub use transaction::{Begin, Savepoint, Transaction};
 
 /// The time that a statement sees, in microseconds since 1970.
 pub fn now_micros() -> i64 {

@@ -14,7 +14,7 @@ use orion_api::Value;
 use orion_api::hrana::Statement;
 use orion_sql_compiler::mysql::{DEFINITION, TEMPORARY_DEFINITION};
 use orion_sql_compiler::{Counting, Effect, Invocation, Plan};
-use orion_sql_executor::{Error, Options, Savepoint, Translation, state};
+use orion_sql_executor::{Begin, Error, Options, Savepoint, Translation, state};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -32,6 +32,7 @@ pub(super) struct Transaction {
     sqlite: orion_sql_executor::Transaction,
     /// Whether SQLite's has begun without foreign keys.
     ignores_references: bool,
+    /// Whether it has written or locked. A concurrent transaction may not have the write lock yet.
     has_write_lock: bool,
     /// The names of the savepoints, each with its number. A name that is used again moves to the new one,
     /// which it would not do in SQLite.
@@ -64,6 +65,13 @@ impl Executor<'_> {
             .is_some_and(|transaction| transaction.has_write_lock)
     }
 
+    /// Whether a transaction that begins now is concurrent.
+    fn is_concurrent(&self) -> bool {
+        let schema = || self.database.as_ref()?.belief.schema();
+        (self.variables.is_concurrent())
+            .unwrap_or_else(|| schema().is_some_and(|schema| schema.is_concurrent))
+    }
+
     fn check_allowed(&self, plan: &Plan) -> Result<(), Error> {
         if plan.effect == Effect::Writes && self.variables.is_read_only() {
             return Err(Error::new(
@@ -87,8 +95,11 @@ impl Executor<'_> {
             plan.effect == Effect::Writes,
         );
         let had_begun = self.has_begun();
+        let is_concurrent = self.is_concurrent();
         let mut begin = match &mut self.transaction {
-            None if plan.steps.len() > 1 && plan.effect > Effect::Reads => vec!["BEGIN IMMEDIATE".to_owned()],
+            None if plan.steps.len() > 1 && plan.effect > Effect::Reads => {
+                vec![Begin::Immediate.sql().to_owned()]
+            }
             None if writes && ignores_references => return Ok(vec![IGNORE_REFERENCES.to_owned()]),
             None => Vec::new(),
             Some(it) if it.sqlite.has_begun() && writes && it.ignores_references != ignores_references => {
@@ -98,9 +109,16 @@ impl Executor<'_> {
             }
             Some(it) if plan.effect > Effect::Reads => {
                 it.has_write_lock = true;
-                it.sqlite.begin("BEGIN IMMEDIATE")
+                it.sqlite.begin(if is_concurrent && writes {
+                    Begin::Concurrent
+                } else {
+                    Begin::Immediate
+                })
             }
-            Some(it) if self.variables.needs_snapshot() && plan.reads_tables => it.sqlite.begin("BEGIN"),
+            Some(it) if is_concurrent && plan.reads_tables => it.sqlite.begin(Begin::Concurrent),
+            Some(it) if self.variables.needs_snapshot() && plan.reads_tables => {
+                it.sqlite.begin(Begin::Deferred)
+            }
             Some(_) => Vec::new(),
         };
         if !begin.is_empty() && ignores_references {
@@ -110,7 +128,7 @@ impl Executor<'_> {
                 .for_each(|it| it.ignores_references = true);
         }
         if plan.steps.len() > 1 && begin.is_empty() && !self.has_begun() {
-            begin.push("BEGIN".to_owned());
+            begin.push(Begin::Deferred.sql().to_owned());
         }
         if self.is_pinned() && !had_begun && !ignores_references && (writes || !begin.is_empty()) {
             begin.insert(0, CHECK_REFERENCES.to_owned());
@@ -137,6 +155,9 @@ impl Executor<'_> {
             .cloned();
         let (mut begin, is_alone) = (self.begin(plan)?, self.transaction.is_none());
         let begins = !begin.is_empty();
+        if let Some(transaction) = self.transaction.as_ref().filter(|_| plan.effect == Effect::Locks) {
+            begin.extend(transaction.sqlite.lock());
+        }
         // An error must undo the earlier steps too.
         let has_savepoint =
             (plan.counting == Counting::Steps || plan.tag == TEMPORARY_DEFINITION) && self.has_begun();
@@ -280,6 +301,11 @@ impl Executor<'_> {
         if self.transaction.is_none() && command == Savepoint::Create {
             return Ok(());
         }
+        let begin = if self.is_concurrent() {
+            Begin::Concurrent
+        } else {
+            Begin::Deferred
+        };
         let (mut none, stream) = (Transaction::default(), &mut selected(&mut self.database)?.stream);
         let Transaction {
             sqlite, savepoints, ..
@@ -311,7 +337,7 @@ impl Executor<'_> {
             }
         };
         match sqlite
-            .savepoint(stream, command, &format!("s{number}"), "BEGIN", None)
+            .savepoint(stream, command, &format!("s{number}"), begin, None)
             .await
         {
             Err(error) => Err(self.after_error(error).await),
@@ -329,9 +355,14 @@ impl Executor<'_> {
                 ..Options::default()
             };
             let stream = &mut selected(&mut self.database)?.stream;
-            stream
+            if let Err(error) = stream
                 .execute(Vec::new(), Statement::new("COMMIT"), options)
-                .await?;
+                .await
+            {
+                // A pinned stream would keep the transaction.
+                Box::pin(self.roll_back()).await;
+                return Err(error);
+            }
         }
         Ok(())
     }

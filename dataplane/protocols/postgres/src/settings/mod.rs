@@ -20,13 +20,15 @@ use std::time::Duration;
 const ISOLATION: &str = "default_transaction_isolation";
 const READ_ONLY: &str = "default_transaction_read_only";
 const DIALECT: &str = "orion.dialect";
+const CONCURRENT: &str = "orion.concurrent_transactions";
 const TIME_ZONE: &str = "timezone";
 const LOCK_TIMEOUT: &str = "lock_timeout";
 const STATEMENT_TIMEOUT: &str = "statement_timeout";
 
 const BYTEA_OUTPUT: &str = "bytea_output";
 
-const DEFAULTS: [(&str, &str); 15] = [
+const DEFAULTS: [(&str, &str); 16] = [
+    (CONCURRENT, "auto"),
     (BYTEA_OUTPUT, "hex"),
     ("role", "none"),
     ("application_name", ""),
@@ -261,12 +263,14 @@ impl Settings {
     pub fn set_modes(&mut self, modes: Modes) {
         self.modes.is_serializable = modes.is_serializable.or(self.modes.is_serializable);
         self.modes.is_read_only = modes.is_read_only.or(self.modes.is_read_only);
+        self.modes.is_concurrent = modes.is_concurrent.or(self.modes.is_concurrent);
     }
 
     pub fn set_default_modes(&mut self, modes: Modes) -> Result<(), Error> {
         let values = [
             (ISOLATION, modes.is_serializable.map(level)),
             (READ_ONLY, modes.is_read_only.map(switch)),
+            (CONCURRENT, modes.is_concurrent.map(switch)),
         ];
         let mut given = values.into_iter().filter(|(_, value)| value.is_some());
         given.try_for_each(|(name, value)| self.set(name, value, SetDuration::Session))
@@ -292,6 +296,12 @@ impl Settings {
         self.modes
             .is_read_only
             .unwrap_or_else(|| self.get(READ_ONLY) == Some(switch(true)))
+    }
+
+    /// `None` leaves it to the database's default.
+    pub fn is_concurrent(&self) -> Option<bool> {
+        let setting = || self.get(CONCURRENT).filter(|value| *value != "auto");
+        (self.modes.is_concurrent).or_else(|| Some(setting()? == switch(true)))
     }
 
     pub fn pid(&self) -> i32 {

@@ -5,7 +5,8 @@
 //! (`a_setting_that_would_change_results_is_refused`).
 
 use super::{
-    BYTEA_OUTPUT, DIALECT, ISOLATION, LOCK_TIMEOUT, READ_ONLY, STATEMENT_TIMEOUT, TIME_ZONE, level, switch,
+    BYTEA_OUTPUT, CONCURRENT, DIALECT, ISOLATION, LOCK_TIMEOUT, READ_ONLY, STATEMENT_TIMEOUT, TIME_ZONE,
+    level, switch,
 };
 use crate::error::{Error, state};
 use crate::values::parse_boolean;
@@ -110,6 +111,8 @@ pub(super) fn normalized(name: &str, value: &str) -> Result<String, Error> {
         },
         DIALECT if matches!(&*lower, "postgres" | "sqlite") => &lower,
         DIALECT => return Err(invalid("postgres or sqlite")),
+        CONCURRENT if lower == "auto" => &lower,
+        CONCURRENT => switch(parse_boolean(value).ok_or_else(|| invalid("on, off or auto"))?),
         "datestyle" if lower.contains("iso") => "ISO, MDY",
         "datestyle" => return Err(unsupported()),
         // An application with a schema for each tenant must not have them share their tables.

@@ -71,6 +71,7 @@ pub(crate) enum Command {
 pub(crate) struct Modes {
     pub is_serializable: Option<bool>,
     pub is_read_only: Option<bool>,
+    pub is_concurrent: Option<bool>,
 }
 
 /// When a transaction takes the write lock.
@@ -278,8 +279,10 @@ fn begin(rest: &mut &[Node<'_>], tag: &'static str) -> Command {
         Lock::Deferred
     };
     let is_deferred = skip(rest, &["DEFERRED"]);
+    let is_concurrent = skip(rest, &["CONCURRENT"]);
     skip(rest, &["WORK", "TRANSACTION"]);
     let mut modes = modes(rest);
+    modes.is_concurrent = modes.is_concurrent.or(is_concurrent.then_some(true));
     // SQLite's keyword asks for SQLite's isolation.
     modes.is_serializable = modes.is_serializable.or(is_deferred.then_some(true));
     Command::Begin(modes, lock, tag)
@@ -297,6 +300,8 @@ fn modes(rest: &mut &[Node<'_>]) -> Modes {
             modes.is_read_only = Some(true);
         } else if any(&[&["READ", "WRITE"]]) {
             modes.is_read_only = Some(false);
+        } else if any(&[&["CONCURRENT"]]) {
+            modes.is_concurrent = Some(true);
         } else if !any(&[
             &["ISOLATION", "LEVEL"],
             &[","],

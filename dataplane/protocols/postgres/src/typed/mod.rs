@@ -15,6 +15,7 @@ pub(crate) use named::Named;
 pub(crate) use numbers::Numbers;
 pub(crate) use postponed::Postponed;
 
+use crate::concurrent::Unbegun;
 use crate::error::{Error, Report, stale_plan, state};
 use crate::executor::{Executor, Work};
 use crate::rows::{Column, Output};
@@ -172,8 +173,11 @@ impl Executor {
                 .translate(call, &zone)
                 .is_ok_and(|own| decode(&row, &own.plan.parameters, &[], &zone).is_ok())
             {
+                let unbegun = self.before_first_statement();
                 match self.attempt(call, is_last).await {
-                    Err(error) if error.depends_on_schema => {}
+                    Err(error) if error.depends_on_schema => {
+                        return Box::pin(self.repeat(Call::of(text), is_last, unbegun)).await;
+                    }
                     done => return done.map_err(|error| error.in_postgres_words(self.belief.schema())),
                 }
             }
@@ -185,6 +189,17 @@ impl Executor {
         if let Some(past) = past::as_of(call.text)? {
             return self.run_past(past, call).await;
         }
+        let unbegun = self.before_first_statement();
+        self.repeat(call, is_last, unbegun).await
+    }
+
+    /// Attempts a statement until it has been translated for the current schema.
+    async fn repeat(
+        &mut self,
+        call: Call<'_>,
+        is_last: bool,
+        unbegun: Option<Unbegun>,
+    ) -> Result<Output, Error> {
         let mut attempt = 0;
         loop {
             attempt += 1;
@@ -194,6 +209,9 @@ impl Executor {
             };
             let recovered = Box::pin(self.belief.recover(&mut self.stream, error, attempt)).await;
             recovered.map_err(|error| error.in_postgres_words(self.belief.schema()))?;
+            if let Some(unbegun) = &unbegun {
+                Box::pin(self.follow_default(unbegun)).await?;
+            }
         }
     }
 

@@ -53,7 +53,7 @@ impl Executor {
 
     /// Takes the write lock, or returns the answer to the postponed INSERT.
     pub(super) async fn lock_or_postpone(&mut self, call: Call<'_>) -> Result<Option<Output>, Error> {
-        match self.lock_within(PATIENCE).await {
+        match self.lock_within(Some(PATIENCE)).await {
             Err(error) if error.state == state::LOCK_NOT_AVAILABLE && !self.has_begun() => {}
             locked => return locked.map(|()| None),
         }

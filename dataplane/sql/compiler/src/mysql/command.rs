@@ -125,6 +125,9 @@ impl Command {
     }
 }
 
+/// The system variable that makes transactions concurrent.
+const CONCURRENT: &str = "orion_concurrent_transactions";
+
 fn command(reader: &mut Reader) -> Result<Command> {
     #[rustfmt::skip]
     let phrases = [
@@ -137,6 +140,9 @@ fn command(reader: &mut Reader) -> Result<Command> {
     let phrase = reader.take_any(&phrases).unwrap_or_default();
     Ok(match phrase.split_once(' ').unwrap_or((phrase, "")) {
         ("BEGIN" | "START", _) if reader.is_at_end() => Command::Begin(Vec::new()),
+        ("BEGIN", _) if reader.take("CONCURRENT") => {
+            Command::Begin(vec![(format!("@@next.{CONCURRENT}"), word("ON"))])
+        }
         ("START", _) => Command::Begin(reader.list(&mut |reader| characteristic(reader, "@@next."))?),
         ("COMMIT", _) => Command::Commit,
         ("ROLLBACK", "" | "WORK") => Command::Rollback,
@@ -264,7 +270,9 @@ fn characteristic(reader: &mut Reader, prefix: &str) -> Result<(String, Operand)
         "READ WRITE",
         "ISOLATION LEVEL",
         "WITH CONSISTENT SNAPSHOT",
+        "CONCURRENT",
     ]) {
+        Some("CONCURRENT") => (CONCURRENT, "ON"),
         Some("READ ONLY") => ("transaction_read_only", "ON"),
         Some("READ WRITE") => ("transaction_read_only", "OFF"),
         Some("ISOLATION LEVEL") if let Some(level) = reader.take_any(&LEVELS) => {

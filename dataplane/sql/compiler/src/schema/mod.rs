@@ -108,6 +108,8 @@ pub struct Stored {
     /// By the names of their views.
     pub(crate) definitions: BTreeMap<String, Definition>,
     has_sequences: bool,
+    /// Whether transactions are concurrent by default.
+    pub is_concurrent: bool,
     /// For the two search paths that have last asked.
     catalogs: Arc<Mutex<Vec<(Path, Catalog)>>>,
     /// The name of the database, if the schema is for MySQL's dialect.
@@ -142,6 +144,8 @@ impl Schema {
             own_triggers: Vec::new(),
             definitions: BTreeMap::new(),
             has_sequences: false,
+            is_concurrent: (objects.iter())
+                .any(|object| object.name == orion_lexer::names::CONCURRENT_DEFAULT),
             catalogs: Arc::default(),
             database: None,
         };

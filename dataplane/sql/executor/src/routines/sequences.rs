@@ -46,8 +46,8 @@ impl Caller<'_> {
         let number = match (action, &arguments[1..]) {
             ("last_value", []) => return Ok(Some(last)),
             ("pg_sequence_last_value", []) => return Ok(is_called.then_some(last)),
-            ("nextval", []) if is_called => next(&counter, last)?,
-            ("nextval", []) => last,
+            ("nextval", []) if is_called => self.draw(&counter, next(&counter, last)?)?,
+            ("nextval", []) => self.draw(&counter, last)?,
             ("advance", [Value::Integer(number)])
                 if is_called && (*number == last || (*number < last) == (options.increment > 0)) =>
             {
@@ -67,12 +67,36 @@ impl Caller<'_> {
             }
             _ => return Ok(None),
         };
+        // The replay of a concurrent transaction gets its number again, which later ones may have passed.
+        let is_passed = action == "nextval" && is_called && is_shared(&counter) && number <= last;
         let is_called = arguments.get(2) != Some(&Value::Integer(0));
-        self.store(&counter, number, is_called)?;
+        if !is_passed {
+            self.store(&counter, number, is_called)?;
+        }
+        if action == "setval" {
+            let unused = if is_called { 0 } else { options.increment };
+            self.site
+                .set_number(shared_name(&counter), number.saturating_sub(unused));
+        }
         if is_called {
             self.note_number(&counter.name, number, action == "nextval");
         }
         Ok(Some(number))
+    }
+
+    /// Returns the number for `nextval`, given the one that follows in this connection's version.
+    fn draw(&self, counter: &Counter, following: i64) -> Result<i64, Error> {
+        let options = counter.options;
+        if !is_shared(counter) {
+            return Ok(following);
+        }
+        match self
+            .site
+            .draw_number(shared_name(counter), following, options.increment)
+        {
+            number if number > options.max => next(counter, options.max),
+            number => Ok(number),
+        }
     }
 
     /// `currval` of a sequence, or `lastval`.
@@ -137,6 +161,16 @@ impl Caller<'_> {
         };
         Ok(())
     }
+}
+
+/// Whether concurrent transactions get different numbers from it. They conflict over those of any other sequence.
+fn is_shared(counter: &Counter) -> bool {
+    counter.options.increment > 0 && !counter.options.cycles
+}
+
+fn shared_name(counter: &Counter) -> &str {
+    let table = counter.owner.as_ref().filter(|_| counter.rowids.is_some());
+    table.unwrap_or(&counter.name)
 }
 
 fn next(counter: &Counter, last: i64) -> Result<i64, Error> {
