@@ -453,6 +453,25 @@ paths:
         '200': {$ref: '#/components/responses/Procedures'}
         '4XX': {$ref: '#/components/responses/Refused'}
         '5XX': {$ref: '#/components/responses/Failed'}
+  /{database}/exposed:
+    parameters:
+      - $ref: '#/components/parameters/Database'
+    get:
+      tags: [procedures]
+      operationId: list_exposed_procedures
+      summary: List the exposed procedures that the token may call, ordered by name.
+      parameters:
+        - $ref: '#/components/parameters/ReadPolicy'
+        - $ref: '#/components/parameters/SessionToken'
+        - $ref: '#/components/parameters/MaxStaleness'
+      responses:
+        '200':
+          description: The procedures, without their statements.
+          content:
+            application/json:
+              schema: {type: array, items: {$ref: '#/components/schemas/ExposedProcedure'}}
+        '4XX': {$ref: '#/components/responses/Refused'}
+        '5XX': {$ref: '#/components/responses/Failed'}
   /{database}/procedures/{name}:
     parameters:
       - $ref: '#/components/parameters/Database'
@@ -1620,7 +1639,22 @@ components:
       type: object
       required: [statements]
       additionalProperties: false
-      properties: {statements: {$ref: '#/components/schemas/Statements'}}
+      properties:
+        statements: {$ref: '#/components/schemas/Statements'}
+        exposed: {type: boolean, default: false, description: Whether a call-only token may call it.}
+        claims:
+          type: object
+          description: The parameters that get a claim of the caller's token, each with the claim's name.
+          additionalProperties: {type: string}
+        description: {type: string, description: What an MCP client is told about it.}
+    ExposedProcedure:
+      type: object
+      required: [name, parameters, read_only]
+      properties:
+        name: {type: string}
+        description: {type: string}
+        parameters: {type: array, items: {type: string}, description: The names of the arguments that a call needs.}
+        read_only: {type: boolean}
     Procedure:
       type: object
       required: [name, definition]

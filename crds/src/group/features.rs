@@ -83,9 +83,25 @@ pub struct Audit {
     pub writes: bool,
 }
 
+const PROVIDER_RULES: [Rule; 3] = [
+    rule(
+        "has(self.databaseClaim) != has(self.database)",
+        "jwks: set either databaseClaim or database",
+    ),
+    rule(
+        "!has(self.database) || (has(self.callOnly) && self.callOnly && !has(self.databasePrefix))",
+        "jwks: database needs callOnly, and cannot have a databasePrefix",
+    ),
+    rule(
+        "!has(self.adminClaim) || !has(self.callOnly) || !self.callOnly",
+        "jwks: a token cannot be an admin's with callOnly; remove adminClaim",
+    ),
+];
+
 /// An identity provider whose tokens the group accepts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-validations" = PROVIDER_RULES))]
 pub struct IdentityProvider {
     /// The value of the claim `iss`.
     #[schemars(length(min = 1, max = 512))]
@@ -97,8 +113,16 @@ pub struct IdentityProvider {
     #[schemars(length(min = 1, max = 512))]
     pub audience: String,
     /// The claim with the name of a database, or with a list of names.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schemars(length(min = 1, max = 512))]
     pub database_claim: String,
+    /// The one database that all its tokens are for, in place of `databaseClaim`. It needs `callOnly`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 128), extend("x-kubernetes-validations" = NAME_RULES))]
+    pub database: Option<String>,
+    /// Whether its tokens may only call exposed procedures, whatever they say.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub call_only: bool,
     /// What is put before each of those names.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schemars(length(max = 128))]

@@ -68,6 +68,7 @@ from_json!(
     admin::StandbyList,
     crate::hrana::PipelineReply,
     crate::insights::Insights,
+    Vec<crate::procedures::ExposedProcedure>,
     serde_json::Value,
 );
 

@@ -15,6 +15,7 @@ mod moment;
 mod number;
 pub mod pem;
 pub mod permissions;
+pub mod procedures;
 mod public_key;
 pub mod text;
 mod value;

@@ -60,11 +60,15 @@ enum Command {
         /// tables. The other actions are data_update, data_delete, schema_add, schema_update and schema_delete.
         #[arg(long, short, value_name = "TABLE:ACTIONS", conflicts_with_all = ["admin", "provisioner"])]
         permissions: Vec<Permission>,
+        /// With `-a call`, allow only this procedure. Repeat the option for several.
+        #[arg(long, value_name = "NAME")]
+        procedure: Vec<String>,
         /// How long the token is valid, such as 90s, 15m, 12h or 30d, or "never" for a token that does not
         /// expire.
         #[arg(long, short, default_value = "30d", value_parser = parse_lifetime)]
         expires: Lifetime,
-        /// The person or program that the token is for. The audit log shows it with each admin action.
+        /// The person or program that the token is for. The audit log shows it with each admin action,
+        /// and procedures get it as the claim `sub`.
         #[arg(long)]
         subject: Option<String>,
     },
@@ -77,6 +81,8 @@ enum Access {
     Ro,
     /// Read and write.
     Rw,
+    /// Only call exposed procedures.
+    Call,
 }
 
 impl From<Access> for Right {
@@ -84,6 +90,7 @@ impl From<Access> for Right {
         match access {
             Access::Ro => Right::Ro,
             Access::Rw => Right::Rw,
+            Access::Call => Right::Call,
         }
     }
 }
@@ -127,14 +134,23 @@ pub(super) fn run(options: &Options, out: &mut impl Write) -> anyhow::Result<()>
             provisioner,
             history,
             permissions,
+            procedure,
             expires,
             subject,
         } => {
+            match access {
+                Access::Call => anyhow::ensure!(
+                    !(*admin || *history || provisioner.is_some()),
+                    "`-a call` cannot be combined with --admin, --provisioner or --history"
+                ),
+                _ => anyhow::ensure!(procedure.is_empty(), "--procedure needs `-a call`"),
+            }
             let key = read_key(key)?;
             let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
             let claims = Claims {
                 id: database.clone(),
                 a: Some((*access).into()),
+                procedures: (!procedure.is_empty()).then(|| procedure.clone()),
                 admin: *admin,
                 history: *history,
                 perm: (!permissions.is_empty()).then(|| Permissions(permissions.clone())),
@@ -225,6 +241,7 @@ mod tests {
             admin: false,
             provisioner: None,
             permissions: Vec::new(),
+            procedure: Vec::new(),
             history: false,
             expires: parse_lifetime("1h").expect("valid"),
             subject: None,

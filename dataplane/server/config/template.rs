@@ -280,6 +280,7 @@ auth:
 
   # Identity providers whose tokens are accepted. Each entry has the keys issuer, url, audience and
   # database_claim, and may have database_prefix, access_claim, permissions_claim and admin_claim.
+  # With call_only, its tokens may only call exposed procedures, and database can replace database_claim.
   # jwks: []
 
   # The accepted values of a token's `aud` claim. A token with another value is rejected.

@@ -173,6 +173,7 @@ GET, POST | /{database}/live | Streams a [live query](../use/live.md#live-querie
 GET | /{database}/{kind} | Lists the `procedures`, `schedules`, `ttl` or `webhooks`.
 GET, PUT, DELETE | /{database}/{kind}/{name} | Returns, [defines](../use/procedures.md#definitions) or deletes one of them.
 POST | /{database}/procedures/{name} | Runs a [procedure](../use/procedures.md).
+GET | /{database}/exposed | Lists the [exposed procedures](../use/call-only-tokens.md) that the token may call.
 POST | /{database}/{kind}/{name}/pause | Pauses a schedule, a time to live or a webhook.
 POST | /{database}/{kind}/{name}/resume | Resumes it.
 GET | /{database}/webhooks/{name}/secret | Returns the key of a [webhook's](../use/live.md#webhooks) signatures to an admin.

@@ -270,7 +270,7 @@ fn add_features(config: &mut Value, spec: &ReplicationGroupSpec) {
     }
     if spec.auth.mode == orion_crds::group::AuthMode::Token && !spec.auth.jwks.is_empty() {
         let entry = |it: &orion_crds::group::IdentityProvider| {
-            json!({
+            let mut entry = json!({
                 "issuer": it.issuer,
                 "url": it.url,
                 "audience": it.audience,
@@ -279,7 +279,13 @@ fn add_features(config: &mut Value, spec: &ReplicationGroupSpec) {
                 "access_claim": it.access_claim,
                 "permissions_claim": it.permissions_claim,
                 "admin_claim": it.admin_claim,
-            })
+            });
+            // A server of an earlier release refuses these keys.
+            if it.call_only {
+                entry["call_only"] = true.into();
+                entry["database"] = json!(it.database);
+            }
+            entry
         };
         config["auth"]["jwks"] = spec.auth.jwks.iter().map(entry).collect();
     }

@@ -17,6 +17,15 @@ pub struct CreateToken {
     /// Its rights by table. By default it has all.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub permissions: Option<Permissions>,
+    /// Whether it may only call exposed procedures.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub call_only: bool,
+    /// The only procedures that a call-only token may call. By default it may call all exposed ones.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub procedures: Option<Vec<String>>,
+    /// The user of a call-only token, which becomes its claim `sub`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub subject: Option<String>,
 }
 
 /// A signed token. The server does not store it.

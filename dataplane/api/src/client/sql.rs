@@ -11,6 +11,7 @@ use crate::hrana::{
     StatementResult,
 };
 use crate::insights::Insights;
+use crate::procedures::ExposedProcedure;
 
 /// Whether a database records its changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -177,6 +178,25 @@ impl Client {
     pub async fn insights(&self) -> Result<Insights, Error> {
         let url = format!("{}{}/insights", self.root, self.database);
         self.json(Method::GET, url, HeaderMap::new(), None::<&()>).await
+    }
+
+    /// Lists the exposed procedures that the token may call.
+    pub async fn exposed_procedures(&self) -> Result<Vec<ExposedProcedure>, Error> {
+        let url = format!("{}{}/exposed", self.root, self.database);
+        self.json(Method::GET, url, HeaderMap::new(), None::<&()>).await
+    }
+
+    /// Calls a procedure with an object of arguments, and returns the reply.
+    pub async fn call_procedure(
+        &self,
+        name: &str,
+        args: serde_json::Value,
+    ) -> Result<serde_json::Value, Error> {
+        let name =
+            String::from_iter(url::form_urlencoded::byte_serialize(name.as_bytes())).replace('+', "%20");
+        let url = format!("{}{}/procedures/{name}", self.root, self.database);
+        let body = serde_json::json!({"args": args});
+        self.json(Method::POST, url, HeaderMap::new(), Some(&body)).await
     }
 
     /// Begins a stream: a connection that lasts over several calls, for transactions.

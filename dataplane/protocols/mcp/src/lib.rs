@@ -2,9 +2,11 @@
 //!
 //! The endpoint keeps no sessions, so any node can answer any request. Its `tools`, and the resources and
 //! prompts of its `context`, are ordinary requests with the caller's token, which `database` sends to this server.
+//! A call-only token gets its `procedures` instead.
 
 mod context;
 mod database;
+mod procedures;
 mod search;
 mod tools;
 
@@ -13,6 +15,8 @@ use http::{Method, Request};
 use orion_api::client::Client;
 use orion_sqlite::sql::Access;
 use orion_web::{Body, Call, Reply, Routes};
+use procedures::Procedures;
+use rmcp::ServerHandler;
 use rmcp::transport::streamable_http_server::session::never::NeverSessionManager;
 use rmcp::transport::{StreamableHttpServerConfig, StreamableHttpService};
 use std::sync::Arc;
@@ -39,13 +43,18 @@ pub fn routes(server: Server) -> Routes {
     routes
 }
 
-async fn serve(server: Server, mut call: Call) -> Reply {
-    let database = Database::connect(call.client(&server.client)?).await?;
+async fn serve(server: Server, call: Call) -> Reply {
+    let client = call.client(&server.client)?;
+    let access = server.access;
+    if call.token().is_some_and(|token| call.host.only_calls(token)) {
+        return answer(call, Procedures::connect(client, access).await?).await;
+    }
+    let database = Database::connect(client).await?;
+    answer(call, Tools { database, access }).await
+}
+
+async fn answer(mut call: Call, tools: impl ServerHandler + Clone) -> Reply {
     let body = call.read_small(BODY_BYTES_MAX).await?;
-    let tools = Tools {
-        database,
-        access: server.access,
-    };
     let config = StreamableHttpServerConfig::default()
         .with_legacy_session_mode(false)
         .with_json_response(true)

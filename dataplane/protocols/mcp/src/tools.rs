@@ -18,6 +18,7 @@ use rmcp::service::RequestContext;
 use rmcp::{ErrorData, RoleServer, ServerHandler};
 use serde::Deserialize;
 use serde_json::{Value, from_value, json};
+use std::borrow::Cow;
 use std::num::NonZeroU16;
 use std::time::Duration;
 
@@ -88,10 +89,10 @@ impl Sql {
 }
 
 /// `properties` describe the arguments to the model.
-fn tool(
+pub(crate) fn tool(
     access: Access,
-    name: &'static str,
-    description: &'static str,
+    name: impl Into<Cow<'static, str>>,
+    description: impl Into<Cow<'static, str>>,
     properties: Value,
     required: &[&str],
 ) -> Tool {

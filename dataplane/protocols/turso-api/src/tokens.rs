@@ -36,7 +36,6 @@ impl Call {
         }
         let request = CreateToken {
             read_only: options.authorization == Some(Authorization::ReadOnly),
-            history: false,
             permissions: permissions.filter(|it: &Permissions| !it.0.is_empty()),
             ttl_ms: options
                 .expiration
@@ -45,6 +44,7 @@ impl Call {
                 .map(parse_duration_ms)
                 .transpose()
                 .map_err(|why| invalid(format!("expiration: {why}, or never")))?,
+            ..CreateToken::default()
         };
         Ok(json!({"jwt": self.client.create_token(name, &request).await?.token}))
     }

@@ -99,6 +99,15 @@ pub(super) enum Tokens {
         /// tables.
         #[arg(long, short, value_name = "TABLE:ACTIONS")]
         permissions: Vec<Permission>,
+        /// The token may only call exposed procedures.
+        #[arg(long, conflicts_with_all = ["read_only", "history"])]
+        call_only: bool,
+        /// Allow only this procedure. Repeat the option for several.
+        #[arg(long, value_name = "NAME", requires = "call_only")]
+        procedure: Vec<String>,
+        /// The user that the token is for, which procedures get as the claim `sub`.
+        #[arg(long, requires = "call_only")]
+        subject: Option<String>,
         /// How long the token is valid, such as 15m or 30d, or "never".
         #[arg(long, short, alias = "expiration", default_value = "never", value_parser = parse_lifetime)]
         expires: Lifetime,
@@ -155,6 +164,9 @@ pub(super) async fn ask(
             read_only,
             history,
             permissions,
+            call_only,
+            procedure,
+            subject,
             expires,
         }) => {
             let ttl_ms = expires.0.map(|time| time.as_millis() as u64);
@@ -162,6 +174,9 @@ pub(super) async fn ask(
                 read_only: *read_only,
                 history: *history,
                 permissions: (!permissions.is_empty()).then(|| Permissions(permissions.clone())),
+                call_only: *call_only,
+                procedures: (!procedure.is_empty()).then(|| procedure.clone()),
+                subject: subject.clone(),
                 ttl_ms,
             };
             let token = client.create_token(Some(name), &request).await?;

@@ -8,7 +8,7 @@ use crate::{Server, locks, sagas, transactions, watch};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use orion_api::{Code, DatabaseId};
-use orion_session::{Authorized, Caller, Endpoints, Error, Output, Session, TraceContext};
+use orion_session::{Authorized, Caller, Endpoints, Entrance, Error, Output, Session, TraceContext};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -31,6 +31,18 @@ impl Server {
             id,
             ..Caller::new(Some(database), token)
         };
+        self.session_of(caller)
+    }
+
+    /// A session for a live query, which also admits a call-only token.
+    pub(crate) fn live_session(&self, database: &str, token: Option<&str>) -> Session {
+        self.session_of(Caller {
+            entrance: Entrance::Procedures,
+            ..Caller::new(Some(database), token)
+        })
+    }
+
+    fn session_of(&self, caller: Caller) -> Session {
         (self.parts.gateway).open("HTTP", caller, None, ROUTE, TraceContext::default())
     }
 
@@ -51,6 +63,10 @@ impl Endpoints for Server {
         &[ROUTE]
     }
 
+    fn entrance(&self) -> Entrance {
+        Entrance::Procedures
+    }
+
     fn answer<'a>(
         &'a self,
         _: &'static str,
@@ -60,7 +76,14 @@ impl Endpoints for Server {
         Box::pin(async move {
             request.key().take();
             request.options().read_policy = orion_api::hrana::ReadPolicy::Strong;
-            let answer = match decode(&String::from_utf8_lossy(&body))? {
+            let call = decode(&String::from_utf8_lossy(&body))?;
+            if !matches!(
+                call,
+                Call::Watch(watch::Step::Procedure { .. } | watch::Step::Wait(_))
+            ) {
+                request.refuse_calls()?;
+            }
+            let answer = match call {
                 Call::Lock(step) => Box::pin(step.answer(self, request)).await,
                 Call::Saga(step) => Box::pin(step.answer(request)).await,
                 Call::Transaction(step) => Box::pin(step.answer(self, request)).await,

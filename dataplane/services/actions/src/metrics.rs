@@ -86,6 +86,7 @@ pub struct Metrics {
     pub(crate) undelivered: Ages,
     /// Stopped webhooks, failing schedules and failing times to live.
     pub(crate) troubles: [Gauge; 3],
+    pub(crate) exposed_calls: Outcomes,
     pub(crate) schedule_runs: Outcomes,
     pub(crate) expired_rows: Counter,
     pub(crate) sagas_ended: Outcomes,
@@ -103,6 +104,7 @@ impl Default for Metrics {
             webhook_events: Counter::default(),
             undelivered: Ages::default(),
             troubles: Default::default(),
+            exposed_calls: Outcomes::of(&["succeeded", "failed"]),
             schedule_runs: Outcomes::of(&["succeeded", "failed"]),
             expired_rows: Counter::default(),
             sagas_ended: Outcomes::of(&["completed", "compensated", "abandoned"]),
@@ -118,7 +120,12 @@ impl Default for Metrics {
 impl Collector for Metrics {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> std::fmt::Result {
         let [stopped, schedules, ttls] = &self.troubles;
-        let all: [(&str, &str, &dyn EncodeMetric); 16] = [
+        let all: [(&str, &str, &dyn EncodeMetric); 17] = [
+            (
+                "orion_exposed_calls",
+                "Calls of procedures with call-only tokens, by outcome",
+                &self.exposed_calls.0,
+            ),
             (
                 "orion_webhook_requests",
                 "Requests to the receivers of webhooks, by outcome",

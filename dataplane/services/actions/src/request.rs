@@ -6,7 +6,7 @@ use http::Method;
 use orion_api::Code;
 use orion_core::entry::ACTION_FORMAT;
 use orion_engine::database::{Access, IdempotencyKey};
-use orion_session::{Authorized, Error, Job, Replying};
+use orion_session::{Authorized, Entrance, Error, Job, Replying};
 use orion_web::{Call, HttpError, Routes, reply};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -28,7 +28,7 @@ pub(crate) struct Request {
     pub id: String,
     pub query: String,
     /// Only a route that can replay its reply passes it on.
-    key: Option<IdempotencyKey>,
+    pub key: Option<IdempotencyKey>,
     body: Bytes,
 }
 
@@ -64,6 +64,19 @@ impl Table {
             async move { handler(request.await?).await }
         });
     }
+
+    /// The same for a route that also admits call-only tokens.
+    pub fn expose<F>(&mut self, method: Method, path: &str, handler: fn(Request) -> F)
+    where
+        F: Future<Output = Reply> + Send + 'static,
+    {
+        let server = Arc::clone(&self.server);
+        self.routes.add(method, path, move |mut call| {
+            call.parts.extensions.insert(Entrance::Procedures);
+            let request = Request::admit(Arc::clone(&server), call);
+            async move { handler(request.await?).await }
+        });
+    }
 }
 
 impl Request {
@@ -89,10 +102,6 @@ impl Request {
 
     pub fn parse<T: DeserializeOwned>(&self) -> Result<T, Error> {
         parse(&self.body)
-    }
-
-    pub fn has_key(&self) -> bool {
-        self.key.is_some()
     }
 
     /// Runs a job, and replies with its result.

@@ -73,8 +73,30 @@ impl Statement {
         }
     }
 
-    /// Runs it with its own arguments, or else with the `shared` ones.
-    pub fn run(&self, transaction: &mut Transaction<'_>, shared: &Named) -> Result<Outcome, Abort> {
+    /// Whether it takes the arguments of a procedure's call, because it has none of its own.
+    pub fn takes_args(&self) -> bool {
+        !matches!(self, Statement::Full { args: Some(_), .. })
+    }
+
+    /// The names of its own arguments.
+    pub fn own_names(&self) -> impl Iterator<Item = &String> {
+        let own = match self {
+            Statement::Full {
+                args: Some(Arguments::Named(own)),
+                ..
+            } => Some(own),
+            _ => None,
+        };
+        own.into_iter().flat_map(Named::keys)
+    }
+
+    /// Runs it with the `claims`, and with its own arguments or else the `shared` ones.
+    pub fn run(
+        &self,
+        transaction: &mut Transaction<'_>,
+        shared: &Named,
+        claims: &Named,
+    ) -> Result<Outcome, Abort> {
         self.check().map_err(crate::rows::abort)?;
         let (own, must_change) = match self {
             Statement::Text(_) => (None, None),
@@ -85,6 +107,7 @@ impl Statement {
         let named = |named: &Named| Args {
             named: named
                 .iter()
+                .chain(claims)
                 .map(|(name, it)| (name.clone(), it.0.clone()))
                 .collect(),
             ..Args::NONE
@@ -141,8 +164,19 @@ pub(crate) fn run_all(
     statements: &[Statement],
     shared: &Named,
 ) -> Result<Vec<Outcome>, Abort> {
+    run_with_claims(transaction, statements, shared, &Named::new())
+}
+
+/// The same for statements that also get the values of claims.
+pub(crate) fn run_with_claims(
+    transaction: &mut Transaction<'_>,
+    statements: &[Statement],
+    shared: &Named,
+    claims: &Named,
+) -> Result<Vec<Outcome>, Abort> {
     let run = |(number, statement): (usize, &Statement)| {
-        (statement.run(transaction, shared)).map_err(|error| error.within(format_args!("statement {number}")))
+        (statement.run(transaction, shared, claims))
+            .map_err(|error| error.within(format_args!("statement {number}")))
     };
     (1..).zip(statements).map(run).collect()
 }

@@ -4,14 +4,15 @@
 //! between two calls, and a watch goes on through failovers and moves.
 
 use crate::calls::Call;
+use crate::definitions::procedures::Client;
 use crate::rows::{encode, integer};
-use crate::statements::{self, Named, Statement};
+use crate::statements::{self, Named, Outcome, Statement};
 use crate::{Server, is_transient, notifications};
-use orion_api::Kind;
 use orion_api::hrana::Argument;
+use orion_api::{Code, Kind};
 use orion_core::backoff::Pauses;
 use orion_engine::database::{Access, ReadSet};
-use orion_session::{Authorized, Error, Job, Session, Transaction};
+use orion_session::{Abort, Authorized, Error, Job, Session, Transaction};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -28,6 +29,11 @@ const OUTAGE_MAX: Duration = Duration::from_secs(10);
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Step {
     Query(Statement),
+    /// A procedure of one query. Each run reads its definition, and the token's claims.
+    Procedure {
+        name: String,
+        args: Named,
+    },
     /// The notifications after an id, or else only the last one.
     Notifications(Option<i64>),
     Wait(ReadSet),
@@ -41,7 +47,23 @@ pub(crate) struct Rows<Row = Box<RawValue>> {
     read: ReadSet,
 }
 
-type Table = (Vec<String>, Vec<Vec<Argument>>);
+#[derive(Default)]
+struct Table {
+    columns: Vec<String>,
+    rows: Vec<Vec<Argument>>,
+    names_pragma: bool,
+}
+
+impl Table {
+    fn of(statement: &Statement, outcome: Outcome, transaction: &Transaction<'_>) -> Result<Table, Abort> {
+        statements::check_result_size(transaction)?;
+        Ok(Table {
+            columns: outcome.columns,
+            rows: outcome.rows,
+            names_pragma: statement.sql().to_ascii_lowercase().contains("pragma"),
+        })
+    }
+}
 
 impl Step {
     pub async fn answer(self, request: &mut Authorized) -> Result<String, Error> {
@@ -59,14 +81,30 @@ impl Step {
                 ));
             }
             Step::Notifications(after) => tracked("notifications".to_owned(), move |transaction| {
-                Ok((Vec::new(), notifications::read(transaction, after)?))
+                let rows = notifications::read(transaction, after)?;
+                Ok(Table {
+                    rows,
+                    ..Table::default()
+                })
             }),
             Step::Query(statement) => tracked(statement.sql().to_owned(), move |transaction| {
-                let outcome = statement.run(transaction, &Named::new())?;
-                statements::check_result_size(transaction)?;
-                Ok((outcome.columns, outcome.rows))
+                let outcome = statement.run(transaction, &Named::new(), &Named::new())?;
+                Table::of(&statement, outcome, transaction)
             })
             .keeping_to_rights(),
+            Step::Procedure { name, args } => {
+                let client = Client::of(request);
+                tracked(format!("procedure {name}"), move |transaction| {
+                    let procedure = client.find(transaction, &name)?;
+                    let [statement] = &procedure.statements[..] else {
+                        let message = "a live query needs a procedure of one SELECT";
+                        return Err(Abort::new(Code::InvalidRequest, message));
+                    };
+                    let outcome = procedure.run(transaction, &client, &args)?.remove(0);
+                    Table::of(statement, outcome, transaction)
+                })
+                .keeping_to_rights()
+            }
         };
         request.options().access = Access::Read;
         let called = request
@@ -76,7 +114,7 @@ impl Step {
                 true => crate::invalid("a live query must not write"),
                 false => error,
             })?;
-        let ((columns, rows), schema, pages) = called.output;
+        let (Table { columns, rows, .. }, schema, pages) = called.output;
         let read = ReadSet {
             database: called.seen.database,
             epoch: called.seen.epoch,
@@ -91,16 +129,17 @@ impl Step {
 /// A job that also returns the schema cookie, and the pages that it read.
 fn tracked(
     name: String,
-    query: impl Fn(&mut Transaction<'_>) -> Result<Table, orion_session::Abort> + Send + Sync + 'static,
+    query: impl Fn(&mut Transaction<'_>) -> Result<Table, Abort> + Send + Sync + 'static,
 ) -> Job<(Table, u32, Option<Vec<u32>>)> {
-    let names_pragma = name.to_ascii_lowercase().contains("pragma");
     Job::new(name, Access::Read, &[], move |transaction| {
         let (result, pages) = transaction.tracking_reads(|transaction| {
             // A pragma can read fields of page 1, which changes with every commit and is not tracked.
             let in_views = "SELECT 1 FROM sqlite_schema WHERE type = 'view' AND sql LIKE '%pragma%'";
-            let reads_header = names_pragma || integer(transaction, in_views, [])?.is_some();
+            let has_pragma_view = integer(transaction, in_views, [])?.is_some();
             let schema = integer(transaction, "PRAGMA schema_version", [])?;
-            query(transaction).map(|table| (table, schema.unwrap_or_default() as u32, reads_header))
+            let table = query(transaction)?;
+            let reads_header = table.names_pragma || has_pragma_view;
+            Ok((table, schema.unwrap_or_default() as u32, reads_header))
         });
         result.map(|(table, schema, reads_header)| (table, schema, pages.filter(|_| !reads_header)))
     })

@@ -1,12 +1,12 @@
 //! [`Sessions`] admits requests on one node: it finds their database, checks their token, and limits how many
 //! are in progress.
 
-use crate::auth::{AuthError, Grant, SharedAuth};
+use crate::auth::{AuthError, Calls, Grant, ONLY_CALLS, SharedAuth};
 use crate::directory::{Asker, Directory, Need, relay_to};
 use crate::hrana::{Answer, Batons, ConnectionPermit, ConnectionPermits, Databases, Service, Target};
 use crate::names::{self, Meant};
 use crate::observe::current;
-use crate::{Caller, NodeDatabases, Templates};
+use crate::{Caller, Entrance, NodeDatabases, Templates};
 use orion_api::hrana::{Outcome, PipelineRequest};
 use orion_api::{Code, DatabaseId, DatabaseName, Kind, Moment, Version};
 use orion_core::memory_pool::MemoryPool;
@@ -68,6 +68,8 @@ pub struct Admitted<T> {
     pub options: RequestOptions,
     /// The default database's version, if the request named no database and no warning was logged yet.
     pub default_version: Option<Version>,
+    /// Set if the token may only call procedures.
+    pub calls: Option<Arc<Calls>>,
 }
 
 impl<D: Databases> Sessions<D> {
@@ -119,13 +121,20 @@ impl<D: Databases> Sessions<D> {
         let grant = grant.map_err(|error| self.refused_on(known, token, error))?;
         let (name, database) =
             found.map_err(|error| hidden(error, &grant, meant.as_ref().map_or(&[], Meant::names)))?;
-        let access = grant.access(database.id(), &name).map_err(not_this_one)?;
+        let access = grant
+            .access_by_procedures(database.id(), &name)
+            .map_err(not_this_one)?;
+        if !may_enter(&grant, caller) {
+            return Err(refused(ONLY_CALLS));
+        }
         let is_named = meant.is_ok_and(|meant| meant.names().contains(&name));
         let (name, database, access) = match moment {
             None => (name, database, access),
             Some(moment) => {
                 let name = format!("{name}@{moment}");
-                let access = grant.access(database.id(), &name).map_err(refused)?;
+                let access = grant
+                    .access_by_procedures(database.id(), &name)
+                    .map_err(refused)?;
                 let invalid = |why| Error::new(Code::InvalidRequest, format!("database {name:?}: {why}"));
                 let view = self.databases.view(&database, moment.parse().map_err(invalid)?);
                 let view = view.await?;
@@ -165,6 +174,7 @@ impl<D: Databases> Sessions<D> {
         }
         let may_warn = !is_named && !self.has_warned_of_default.load(Ordering::Relaxed);
         Ok(Admitted {
+            calls: grant.calls().cloned(),
             default_version: may_warn.then(|| database.version()).flatten(),
             database,
             name,
@@ -188,7 +198,7 @@ impl<D: Databases> Sessions<D> {
         let grant = self.auth.verify(caller.token.as_deref()).ok()?;
         name.parse()
             .ok()
-            .filter(|_| grant.names(name) || !self.auth.needs_tokens())
+            .filter(|_| (grant.names(name) && may_enter(&grant, caller)) || !self.auth.needs_tokens())
     }
 
     async fn create_and_find(&self, name: &DatabaseName, meant: &Meant, caller: &Caller) -> Found<D> {
@@ -303,7 +313,7 @@ impl<D: Databases> Sessions<D> {
         let (auth, token, name) = (self.auth.clone(), token.map(str::to_owned), name.to_owned());
         Recheck::new(move |keys| {
             let grant = auth.verify_on(token.as_deref(), keys);
-            let access = grant.and_then(|grant| grant.access(database, &name));
+            let access = grant.and_then(|grant| grant.access_by_procedures(database, &name));
             access.map_err(|error| Error::new(error.code(), error.to_string()))
         })
     }
@@ -322,7 +332,7 @@ impl<D: Databases> Sessions<D> {
         // If only the database's own keys reject a token for other databases, return "forbidden", as for a
         // missing database. A different error would reveal that the database exists.
         if let (Some((name, database)), Ok(grant)) = (known, self.auth.verify(token))
-            && let Err(forbidden) = grant.access(database.id(), name)
+            && let Err(forbidden) = grant.access_by_procedures(database.id(), name)
         {
             return not_this_one(forbidden);
         }
@@ -516,12 +526,17 @@ fn with_moment(mut error: Error, moment: Option<&str>) -> Error {
     error
 }
 
+/// INVARIANT: a token that may only call procedures gets in nowhere else. Tested by `tests/limits/test_guards.py`.
+fn may_enter(grant: &Grant, caller: &Caller) -> bool {
+    grant.calls().is_none() || caller.entrance == Entrance::Procedures
+}
+
 fn accepts_stale(caller: &Caller) -> bool {
     let policy = caller.preferences.as_ref().ok().and_then(|it| it.read_policy);
     policy.is_some_and(|policy| !policy.is_linearizable())
 }
 
-fn refused(error: AuthError) -> Error {
+pub(crate) fn refused(error: AuthError) -> Error {
     Error::new(error.code(), error.to_string())
 }
 

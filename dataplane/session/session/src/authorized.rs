@@ -1,7 +1,9 @@
 //! A request whose token was accepted for a database on this node.
 
+use crate::admission::refused;
+use crate::auth::{Calls, Identity, ONLY_CALLS};
 use crate::hrana::token;
-use crate::{Admitted, Called, Caller, Error, Procedure, Sessions, call, cohort};
+use crate::{Admitted, Called, Caller, Entrance, Error, Procedure, Sessions, call, cohort};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use orion_api::permissions::Action;
@@ -60,6 +62,25 @@ impl Authorized {
         &mut self.key
     }
 
+    /// The claims of the request's token.
+    pub fn identity(&self) -> Identity {
+        Identity::of(self.caller.token.as_deref())
+    }
+
+    /// Returns the procedures that the token may call, if it may do nothing else. Its request runs nothing until a
+    /// handler has taken them, and that handler must enforce them.
+    pub fn take_calls(&mut self) -> Option<Arc<Calls>> {
+        self.admitted.calls.take()
+    }
+
+    /// Fails for a token that may only call procedures.
+    pub fn refuse_calls(&self) -> Result<(), Error> {
+        match self.admitted.calls {
+            Some(_) => Err(refused(ONLY_CALLS)),
+            None => Ok(()),
+        }
+    }
+
     /// Fails if the database is blocked or the token may not read all of it, for a request that runs no
     /// statement.
     pub fn check_block(&self) -> Result<(), Error> {
@@ -69,6 +90,7 @@ impl Authorized {
 
     /// Runs a procedure on this node.
     pub async fn call<P: Procedure>(&mut self, procedure: P) -> Result<Called<P::Output>, Error> {
+        self.refuse_calls()?;
         let Admitted {
             database, options, ..
         } = &mut self.admitted;
@@ -100,6 +122,11 @@ impl Authorized {
 pub trait Endpoints: Send + Sync + 'static {
     /// The names of the calls, as paths below `/_orion/`.
     fn routes(&self) -> &'static [&'static str];
+
+    /// Which tokens those routes admit.
+    fn entrance(&self) -> Entrance {
+        Entrance::General
+    }
 
     /// Answers a call to one of those routes.
     fn answer<'a>(

@@ -50,6 +50,18 @@ pub struct Caller {
     pub admin_token: Option<String>,
     /// What it asks of reads.
     pub preferences: Result<Preferences, Error>,
+    /// Whether its route serves tokens that may only call procedures.
+    pub entrance: Entrance,
+}
+
+/// Which tokens a route admits.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Entrance {
+    /// All but those that may only call procedures.
+    #[default]
+    General,
+    /// Those too. The route must heed [`Authorized::take_calls`](crate::Authorized::take_calls).
+    Procedures,
 }
 
 impl Caller {
@@ -62,6 +74,7 @@ impl Caller {
             token: token.map(str::to_owned),
             admin_token: None,
             preferences: Ok(Preferences::default()),
+            entrance: Entrance::General,
         }
     }
 }

@@ -39,7 +39,7 @@ mod wire;
 
 pub use admission::{Admitted, Errors, Sessions};
 pub use authorized::{Authorized, Endpoints, Output};
-pub use caller::{Caller, Preferences, TraceContext, fields};
+pub use caller::{Caller, Entrance, Preferences, TraceContext, fields};
 pub use job::{Job, Replying};
 pub use members::{Call, Members};
 pub use names::{is_host_of, replace_http_advice};

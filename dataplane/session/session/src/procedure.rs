@@ -77,6 +77,11 @@ impl Abort {
         Abort(Error::new(code, message))
     }
 
+    /// Its code.
+    pub fn code(&self) -> Code {
+        self.0.code
+    }
+
     /// Puts the place where it happened before its message.
     pub fn within(self, place: impl std::fmt::Display) -> Abort {
         Abort::new(self.0.code, format!("{place}: {}", self.0.message))
@@ -90,6 +95,9 @@ pub struct Transaction<'a> {
     schema: &'static [&'static str],
     access: Access,
     rights: Option<Arc<Rights>>,
+    /// Whether the errors of the client's statements have only their code, unless `RAISE` has caused them. SQLite's
+    /// messages can quote rows that the statement does not return.
+    pub hides_messages: bool,
     /// The database that it runs in.
     pub database: DatabaseId,
     /// The format level of that database's group. A procedure must store nothing that needs a higher one.
@@ -156,7 +164,16 @@ impl Transaction<'_> {
         self.connection.set_rights(self.rights.clone());
         let result = work(self.connection, &mut self.budget);
         self.connection.set_rights(None);
-        result.map_err(|error| abort(&error))
+        result.map_err(|error| match self.hides_messages && may_quote_data(&error) {
+            true => {
+                let name = error.extended_name().unwrap_or(error.code().name());
+                Abort::new(
+                    abort(&error).0.code,
+                    format!("it failed with {name}; this token is not told more"),
+                )
+            }
+            false => abort(&error),
+        })
     }
 
     /// Runs the transaction's first reads, and also returns the pages that they read. `None` stands for all pages.
@@ -222,6 +239,14 @@ fn begin(access: Access) -> &'static str {
         Access::Read => "BEGIN",
         Access::Write => "BEGIN IMMEDIATE",
     }
+}
+
+fn may_quote_data(error: &sql::Error) -> bool {
+    matches!(
+        error.kind(),
+        sql::Kind::Invalid | sql::Kind::Constraint | sql::Kind::Corrupt
+    ) && error.code() != sql::Code::ArgsInvalid
+        && error.extended_name() != Some("SQLITE_CONSTRAINT_TRIGGER")
 }
 
 fn abort(error: &sql::Error) -> Abort {
@@ -309,6 +334,7 @@ impl<P: Procedure> Work for Unit<P> {
             budget: budget.out_of(self.reservation.another()),
             schema: self.procedure.schema(),
             rights: self.rights.clone(),
+            hides_messages: false,
             access: self.procedure.access(),
             database: self.database,
             format_level: self.format_level,

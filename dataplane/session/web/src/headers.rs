@@ -70,6 +70,7 @@ pub fn caller(parts: &Parts, path: Option<&str>) -> Caller {
             .then(|| bearer_in(headers, &ADMIN_AUTHORIZATION).map(str::to_owned))
             .flatten(),
         preferences,
+        entrance: parts.extensions.get().copied().unwrap_or_default(),
     }
 }
 

@@ -52,6 +52,9 @@ pub trait Host: Send + Sync {
         body: Body,
     ) -> Result<(Authorized, Bytes), HttpError>;
 
+    /// Whether a token says that it may only call procedures. This does not verify it.
+    fn only_calls(&self, token: &str) -> bool;
+
     /// Reads a body that is too small to need a reservation in the memory pool.
     async fn read_small(&self, headers: &HeaderMap, body: Body, bytes_max: u64) -> Result<Bytes, HttpError>;
 }

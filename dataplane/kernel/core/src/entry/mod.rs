@@ -116,6 +116,9 @@ pub const SHADOW_INDEX_FORMAT: u32 = 6;
 /// feed leaves out the tables of actions.
 pub const ACTION_FORMAT: u32 = 6;
 
+/// The level since which a procedure can be exposed, and can have claims and a description.
+pub const EXPOSED_PROCEDURE_FORMAT: u32 = 7;
+
 /// A command that is proposed to Raft or read from its log.
 #[derive(Clone)]
 pub struct Proposal {

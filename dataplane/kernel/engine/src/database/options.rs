@@ -187,6 +187,12 @@ pub struct IdempotencyKey {
     pub request_hash: [u8; 32],
 }
 
+impl IdempotencyKey {
+    /// The start of the keys of tokens that may only call procedures. Those get half of a database's keys, so that users
+    /// cannot use up the keys of its backend. No header can hold this character.
+    pub const OF_CALL: &str = "\0";
+}
+
 /// Whether a request is run or only described.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Purpose {

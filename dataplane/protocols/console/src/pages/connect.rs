@@ -84,9 +84,8 @@ pub(crate) async fn create_token(
 ) -> Result<Page, Error> {
     let request = CreateToken {
         read_only: fields.read_only,
-        history: false,
-        permissions: None,
         ttl_ms: (fields.days > 0).then(|| u64::from(fields.days) * 24 * 3_600_000),
+        ..CreateToken::default()
     };
     let token = database
         .client

@@ -58,6 +58,10 @@ impl Host for Http<NodeDatabases> {
         procedures::receive(self, Some(database), parts, body).await
     }
 
+    fn only_calls(&self, token: &str) -> bool {
+        self.auth.only_calls(token)
+    }
+
     async fn read_small(&self, headers: &HeaderMap, body: Body, bytes_max: u64) -> Result<Bytes, HttpError> {
         read_small_body(headers, body, bytes_max, self.settings.body_pace).await
     }

@@ -40,6 +40,7 @@ pub async fn receive(
         name: received.name,
         options: received.asked.options,
         default_version: received.default_version,
+        calls: received.calls,
     };
     let (sessions, caller) = (Arc::clone(&http.sessions), headers::caller(parts, database));
     let bytes = pipeline::held(bytes, received.body_reservation);
@@ -50,7 +51,8 @@ pub async fn receive(
 pub fn router(http: &Arc<Http<NodeDatabases>>, endpoints: &Arc<dyn Endpoints>) -> Router {
     endpoints.routes().iter().fold(Router::new(), |router, route| {
         let (http, endpoints) = (Arc::clone(http), Arc::clone(endpoints));
-        let answer = async move |parts: Parts, body: Body| {
+        let answer = async move |mut parts: Parts, body: Body| {
+            parts.extensions.insert(endpoints.entrance());
             let (mut request, body) = receive(&http, None, &parts, body).await?;
             Ok::<_, HttpError>(match endpoints.answer(route, &mut request, body).await? {
                 Output::Called(called) => {

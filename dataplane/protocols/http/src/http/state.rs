@@ -94,6 +94,8 @@ pub(super) struct Admitted<T> {
     pub asked: Asked,
     /// The default database's version, if the request named no database and no warning was logged yet.
     pub default_version: Option<Version>,
+    /// Set if the token may only call procedures.
+    pub(super) calls: Option<Arc<orion_session::auth::Calls>>,
     /// The memory reserved for the body. It also covers the parsed request, until the reply is ready.
     pub(super) body_reservation: Reservation,
 }
@@ -189,6 +191,7 @@ impl<D: Databases> Http<D> {
                 forwarded_from: parts.extensions.get::<Forwarded>().map(|forwarded| forwarded.0),
             },
             default_version: admitted.default_version,
+            calls: admitted.calls,
             body_reservation: Reservation::of(&self.bodies),
         })
     }

@@ -5,7 +5,7 @@
 
 mod delivery;
 mod history;
-mod procedures;
+pub(crate) mod procedures;
 mod routes;
 pub(crate) mod schedules;
 pub(crate) mod ttl;

@@ -36,7 +36,8 @@ pub(crate) fn add_routes(table: &mut Table) {
             });
         }
     }
-    table.add(Method::POST, "/{database}/procedures/{name}", procedures::call);
+    table.expose(Method::POST, "/{database}/procedures/{name}", procedures::call);
+    table.expose(Method::GET, "/{database}/exposed", procedures::list_exposed);
     table.add(
         Method::GET,
         "/{database}/webhooks/{name}/secret",

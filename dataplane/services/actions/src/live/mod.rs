@@ -7,7 +7,7 @@ mod difference;
 
 use crate::request::{self, Reply};
 use crate::rows::encode;
-use crate::statements::{Arguments, Statement};
+use crate::statements::{Arguments, Named, Statement};
 use crate::watch::{Rows, Step, Watch};
 use crate::{Server, invalid};
 use futures::{StreamExt, stream};
@@ -41,47 +41,66 @@ pub(crate) fn add_routes(table: &mut request::Table) {
     table.open(Method::POST, "/{database}/live", subscribe);
 }
 
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Query {
-    sql: String,
+    sql: Option<String>,
+    procedure: Option<String>,
     args: Option<Arguments>,
 }
 
 impl Query {
     fn of_parameters(parameters: &str) -> Result<Query, Error> {
-        let (mut sql, mut args) = (None, None);
+        let mut query = Query::default();
         for (name, value) in url::form_urlencoded::parse(parameters.as_bytes()) {
             match &*name {
-                "sql" => sql = Some(value.into_owned()),
+                "sql" => query.sql = Some(value.into_owned()),
+                "procedure" => query.procedure = Some(value.into_owned()),
                 "args" => {
-                    args = orion_api::json::from_str(&value)
+                    query.args = orion_api::json::from_str(&value)
                         .map_err(|error| invalid(format!("invalid args: {error}")))?
                 }
                 _ => {
                     return Err(invalid(format!(
-                        "unknown parameter {name:?}; the parameters are sql and args"
+                        "unknown parameter {name:?}; the parameters are sql, procedure and args"
                     )));
                 }
             }
         }
-        let sql = sql.ok_or_else(|| invalid("the parameter sql is missing"))?;
-        Ok(Query { sql, args })
+        Ok(query)
+    }
+
+    fn into_step(self) -> Result<Step, Error> {
+        match (self.sql, self.procedure, self.args) {
+            (Some(sql), None, args) => Ok(Step::Query(Statement::Full {
+                sql,
+                args,
+                must_change: None,
+            })),
+            (None, Some(name), None) => Ok(Step::Procedure {
+                name,
+                args: Named::new(),
+            }),
+            (None, Some(name), Some(Arguments::Named(args))) => Ok(Step::Procedure { name, args }),
+            (None, Some(_), Some(_)) => Err(invalid(
+                "the args of a procedure must be an object of values by name",
+            )),
+            (None, None, _) => Err(invalid(
+                "the parameter sql is missing; give it, or name a procedure",
+            )),
+            (Some(_), Some(_), _) => Err(invalid("give either sql or procedure")),
+        }
     }
 }
 
 async fn subscribe(server: Arc<Server>, mut call: Call) -> Reply {
     let database = call.segment("database");
-    let Query { sql, args } = match call.parts.method {
+    let query: Query = match call.parts.method {
         Method::POST => request::parse(&call.read_small(QUERY_BYTES_MAX).await?)?,
         _ => Query::of_parameters(call.query())?,
     };
-    let query = Step::Query(Statement::Full {
-        sql,
-        args,
-        must_change: None,
-    });
-    let session = server.session(&database, None, call.token());
+    let query = query.into_step()?;
+    let session = server.live_session(&database, call.token());
     let mut watch = Watch::new(Arc::clone(&server), session);
     // The first result comes before the headers, so that a refusal has its own status.
     let rows = watch.read(query.clone()).await?;

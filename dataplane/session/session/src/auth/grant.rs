@@ -1,7 +1,7 @@
 //! The permissions of a verified token: access to all databases, to those under a prefix, to single ones,
 //! and to the admin API.
 
-use super::AuthError;
+use super::{AuthError, Calls};
 use orion_api::permissions::Permissions;
 use orion_api::{DatabaseId, Moment};
 use orion_core::entry::Revoked;
@@ -11,6 +11,10 @@ use std::sync::Arc;
 
 /// The error for a database that the token does not cover. It is the same whether or not the database exists.
 const NOT_THIS_ONE: AuthError = AuthError::Forbidden("access to this database");
+
+pub(crate) const ONLY_CALLS: AuthError = AuthError::Forbidden(
+    "this request: it may only call exposed procedures, over HTTP, in a live query or through MCP",
+);
 
 /// The permissions of a verified token.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -31,6 +35,8 @@ pub struct Grant {
     shuns_default: bool,
     /// Its rights by table in each of those databases. Without them it has all.
     rights: Option<Arc<Rights>>,
+    /// Set if it may only call procedures.
+    calls: Option<Arc<Calls>>,
 }
 
 /// The right to manage the databases under a prefix of names.
@@ -108,6 +114,20 @@ impl Grant {
             rights: Some(Arc::new(Rights::new(permissions))),
             ..self.without_admin()
         }
+    }
+
+    /// Limits it to calls of exposed procedures, in the present state of its databases.
+    pub(super) fn only_calling(self, calls: Calls) -> Grant {
+        Grant {
+            calls: Some(Arc::new(calls)),
+            history: false,
+            ..self.without_admin()
+        }
+    }
+
+    /// The procedures that it may call, if it may do nothing else.
+    pub fn calls(&self) -> Option<&Arc<Calls>> {
+        self.calls.as_ref()
     }
 
     /// Its rights by table, if it has them.
@@ -212,8 +232,14 @@ impl Grant {
     /// Returns the access to a database, or an error if the grant does not cover it. A name such as
     /// `shop@v12` asks for the database's past.
     pub fn access(&self, id: DatabaseId, name: &str) -> Result<Access, AuthError> {
+        let access = self.access_by_procedures(id, name)?;
+        self.calls.is_none().then_some(access).ok_or(ONLY_CALLS)
+    }
+
+    /// Like [`Grant::access`], and also for a token that may only call procedures.
+    pub(crate) fn access_by_procedures(&self, id: DatabaseId, name: &str) -> Result<Access, AuthError> {
         if let (name, Some(_)) = Moment::split(name) {
-            self.access(id, name)?;
+            self.access_by_procedures(id, name)?;
             return self.may_read_past().then_some(Access::Read).ok_or(AuthError::Forbidden(
                 "reading the past, which holds deleted rows; create a token with `orion token create --history`",
             ));

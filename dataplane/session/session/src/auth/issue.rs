@@ -35,6 +35,17 @@ impl SharedAuth {
                 "a token must be valid for some time; omit the time for one that does not expire",
             ));
         }
+        let right = match (request.call_only, request.read_only) {
+            (true, _) if request.read_only || request.history => {
+                return Err(refuse("call_only cannot be combined with read_only or history"));
+            }
+            (true, _) => Right::Call,
+            (false, _) if request.subject.is_some() || request.procedures.is_some() => {
+                return Err(refuse("subject and procedures need call_only"));
+            }
+            (false, true) => Right::Ro,
+            (false, false) => Right::Rw,
+        };
         let auth = self.0.load();
         let Auth::Enabled(verifier) = &**auth else {
             return Ok(Token {
@@ -53,7 +64,8 @@ impl SharedAuth {
             .chain(provisioner.and_then(|it| it.expires_s))
             .min();
         let claims = Claims {
-            a: Some(if request.read_only { Right::Ro } else { Right::Rw }),
+            a: Some(right),
+            procedures: request.procedures,
             history: request.history,
             perm: request.permissions,
             exp: expires_s.map(|seconds| seconds as f64),
@@ -84,10 +96,12 @@ impl SharedAuth {
             }
             (Covers::Managed, None) => claims,
         };
+        let signed = match &request.subject {
+            Some(subject) => claims.sign_for(subject, key),
+            None => claims.sign(key),
+        };
         Ok(Token {
-            token: claims
-                .sign(key)
-                .map_err(|error| Error::new(Code::Internal, error.to_string()))?,
+            token: signed.map_err(|error| Error::new(Code::Internal, error.to_string()))?,
             expires_at_ms: expires_s.map(|seconds| seconds.saturating_mul(1000)),
         })
     }

@@ -3,6 +3,7 @@
 //! INVARIANT: the key decides the algorithm, and only the configured claims grant anything. Tested by the
 //! client test `jwks.test.mjs`.
 
+use super::calls::procedures_in;
 use super::jwt::{Audience, TOKEN_BYTES_MAX};
 use super::signer::TokenHash;
 use super::{AuthError, Claims, Right, Rights};
@@ -10,6 +11,7 @@ use crate::outbound::{self, Outbound};
 use arc_swap::ArcSwap;
 use jsonwebtoken::dangerous::insecure_decode_claims;
 use jsonwebtoken::{Algorithm, DecodingKey};
+use orion_api::DatabaseName;
 use parking_lot::Mutex;
 use quick_cache::sync::Cache;
 use serde::Deserialize;
@@ -40,7 +42,13 @@ pub struct IssuerSettings {
     /// The claim `aud` must have this value. In a token without `aud`, `client_id` must.
     pub audience: String,
     /// The claim with the name of a database, or with a list of names.
+    #[serde(default)]
     pub database_claim: String,
+    /// The one database that all its tokens are for, in place of such a claim. It needs `call_only`.
+    pub database: Option<DatabaseName>,
+    /// Whether its tokens may only call exposed procedures, whatever they say.
+    #[serde(default)]
+    pub call_only: bool,
     /// What is put before each of those names.
     #[serde(default)]
     pub database_prefix: String,
@@ -131,11 +139,25 @@ impl Issuer {
         if url.scheme() != "https" && !is_loopback {
             return Err("url: use https, or anyone on the network could replace the keys".to_owned());
         }
-        if [&settings.issuer, &settings.audience, &settings.database_claim]
-            .iter()
-            .any(|it| it.is_empty())
-        {
+        let names_database = settings.database.is_some() || !settings.database_claim.is_empty();
+        if settings.issuer.is_empty() || settings.audience.is_empty() || !names_database {
             return Err("issuer, audience and database_claim must not be empty".to_owned());
+        }
+        if settings.database.is_some()
+            && !(settings.database_claim.is_empty() && settings.database_prefix.is_empty())
+        {
+            return Err(
+                "database takes the place of database_claim and database_prefix; set one or the other"
+                    .to_owned(),
+            );
+        }
+        if settings.database.is_some() && !settings.call_only {
+            return Err(
+                "database needs call_only, or every user of the provider could read all of it".to_owned(),
+            );
+        }
+        if settings.call_only && settings.admin_claim.is_some() {
+            return Err("a token cannot be an admin's with call_only; remove admin_claim".to_owned());
         }
         Ok(Issuer {
             outbound: Outbound::default(),
@@ -206,7 +228,10 @@ impl Issuer {
             .iter()
             .flat_map(Audience::names)
             .filter(|name| !name.is_empty());
-        let names = Vec::from_iter(names.map(|name| database_of(&settings.database_prefix, name)));
+        let names = match &settings.database {
+            Some(database) => vec![database.to_string()],
+            None => Vec::from_iter(names.map(|name| database_of(&settings.database_prefix, name))),
+        };
         if names.is_empty() && !is_admin {
             return Err(AuthError::Invalid(
                 "it names no database in the claim that auth.jwks has for its issuer",
@@ -214,7 +239,8 @@ impl Issuer {
         }
         let right = optional(said, settings.access_claim.as_deref(), "a")?.unwrap_or(Right::Rw);
         Ok(Claims {
-            a: Some(right),
+            a: Some(if settings.call_only { Right::Call } else { right }),
+            procedures: procedures_in(&said["procedures"]),
             p: (!is_admin).then(|| Rights::of(names, right)),
             perm: optional(
                 said,
@@ -314,7 +340,7 @@ pub(super) const UNKNOWN_KEY: AuthError =
     AuthError::Stranger("it is not signed by a key that its issuer publishes");
 
 /// The claim that a path leads to. A dot is part of a name if a claim has that name, and else separates two names.
-fn claim<'a>(claims: &'a Value, path: &str) -> &'a Value {
+pub(super) fn claim<'a>(claims: &'a Value, path: &str) -> &'a Value {
     let below =
         |(dot, _)| Some(claim(claims.get(&path[..dot])?, &path[dot + 1..])).filter(|it| !it.is_null());
     let found = claims

@@ -10,7 +10,10 @@
 //!   libsql-server.
 //! - `id`: the id or name of the only database that `a` applies to. Without it, `a` applies to all databases.
 //!   A null or empty `id` is a signer's mistake, so the token is rejected unless it has `p` or `admin`.
-//! - `a`: `ro`, `rw` (the default) or `roa`. Orion does not support ATTACH, so `roa` means `ro`.
+//! - `a`: `ro`, `rw` (the default) or `roa`. Orion does not support ATTACH, so `roa` means `ro`. With
+//!   `call`, the token may only call exposed procedures, also in the databases of `p`. That rules out `admin`,
+//!   `provision` and `history`.
+//! - `procedures`: the only procedures that such a token may call.
 //! - `db_prefix`: `a` applies to the databases whose names start with this text, and `id` to none. Such a
 //!   token should have an empty `p` too, or a server that does not know the claim lets it into all databases.
 //! - `provision`: `true` also lets the token manage the databases under its `db_prefix`.
@@ -21,7 +24,8 @@
 //! - `admin`: `true` also grants the admin API, which covers all databases. This access is read-only if `a`
 //!   is read-only or, in a token without `a`, if `p` is.
 
-use super::{AuthError, Grant, SigningKey};
+use super::calls::procedures_in;
+use super::{AuthError, Calls, Grant, SigningKey};
 use jsonwebtoken::dangerous::insecure_decode_claims;
 use jsonwebtoken::{Algorithm, Header};
 use orion_api::permissions::Permissions;
@@ -44,9 +48,16 @@ pub struct Claims {
         skip_serializing_if = "Option::is_none"
     )]
     pub id: Option<String>,
-    /// The access level: `ro`, `rw` or `roa`.
+    /// The access level: `ro`, `rw`, `roa` or `call`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub a: Option<Right>,
+    /// The only procedures that a token with the level `call` may call.
+    #[serde(
+        default,
+        deserialize_with = "names_or_none",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub procedures: Option<Vec<String>>,
     /// Permissions by database.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub p: Option<Rights>,
@@ -101,6 +112,10 @@ fn is_true<'de, D: Deserializer<'de>>(value: D) -> Result<bool, D::Error> {
     Ok(serde_json::Value::deserialize(value)? == true)
 }
 
+fn names_or_none<'de, D: Deserializer<'de>>(value: D) -> Result<Option<Vec<String>>, D::Error> {
+    Ok(procedures_in(&serde_json::Value::deserialize(value)?))
+}
+
 fn null_as_empty<'de, D: Deserializer<'de>>(value: D) -> Result<Option<String>, D::Error> {
     Ok(Some(Option::deserialize(value)?.unwrap_or_default()))
 }
@@ -135,6 +150,8 @@ pub enum Right {
     Rw,
     /// Read and attach, which Orion treats as read-only.
     Roa,
+    /// Only calls of exposed procedures, which may write.
+    Call,
 }
 
 /// The `p` claim: the database names for each access level.
@@ -179,7 +196,7 @@ impl Rights {
 impl Right {
     fn access(self) -> Access {
         match self {
-            Right::Rw => Access::Write,
+            Right::Rw | Right::Call => Access::Write,
             Right::Ro | Right::Roa => Access::Read,
         }
     }
@@ -249,10 +266,15 @@ impl Claims {
         if self.history {
             grant = grant.with_history();
         }
-        match self.admin {
+        let grant = match self.admin {
             _ if let Some(permissions) = self.perm => grant.with_permissions(permissions),
             true => grant.with_admin(said.or(listed).unwrap_or(Access::Write)),
             false => grant,
+        };
+        let procedures = self.procedures;
+        match self.a {
+            Some(Right::Call) => grant.only_calling(Calls { procedures }),
+            _ => grant,
         }
     }
 }
@@ -284,7 +306,8 @@ pub(super) fn verify<S>(
     }
     let signer = signer(message, signature).ok_or(AuthError::Stranger("it is not signed by a known key"))?;
     let claims = unverified(token).ok_or(AuthError::Invalid("its claims are malformed"))?;
-    if claims.id.as_deref() == Some("") && claims.p.is_none() && (!claims.admin || claims.perm.is_some()) {
+    let is_admin = claims.admin && claims.perm.is_none() && claims.a != Some(Right::Call);
+    if claims.id.as_deref() == Some("") && claims.p.is_none() && !is_admin {
         return Err(AuthError::Invalid(
             "its id is null or empty; set it to a database's name or id",
         ));

@@ -20,6 +20,7 @@
 //!
 //! The transports call this module. It does not parse headers or classify statements.
 
+mod calls;
 mod grant;
 mod identity;
 mod issue;
@@ -28,6 +29,8 @@ mod jwt;
 mod shared;
 mod signer;
 
+pub use calls::{Calls, Identity};
+pub(crate) use grant::ONLY_CALLS;
 pub use grant::{Grant, Provisioner};
 pub(crate) use identity::{subject_of, token_id};
 pub use issue::Covers;

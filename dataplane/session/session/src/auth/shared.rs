@@ -36,6 +36,17 @@ impl SharedAuth {
     /// Returns the name or id of the database that a JWT is for, if it is for exactly one. The token is not
     /// verified, so the result only selects the database to verify it against.
     pub(crate) fn only_database_of(&self, token: &str) -> Option<String> {
+        self.unverified(token)?.into_only_database()
+    }
+
+    /// Whether a JWT says that it may only call procedures. The token is not verified, so the result only selects the
+    /// requests to send with it.
+    pub fn only_calls(&self, token: &str) -> bool {
+        self.unverified(token)
+            .is_some_and(|grant| grant.calls().is_some())
+    }
+
+    fn unverified(&self, token: &str) -> Option<Grant> {
         let Auth::Enabled(verifier) = &**self.0.load() else {
             return None;
         };
@@ -43,7 +54,7 @@ impl SharedAuth {
             Some((issuer, said)) => issuer.translate(&said).ok(),
             None => jwt::unverified(token),
         };
-        claims?.grant().into_only_database()
+        Some(claims?.grant())
     }
 
     /// Whether a request with this token must name its database.

@@ -131,7 +131,7 @@ impl Queue {
     pub(super) fn admit_key(&self, key: &Key) -> Result<Option<Recorded>, Error> {
         let recorded = self.recorded(key)?;
         if recorded.is_none() {
-            self.check_key_capacity()?;
+            self.check_key_capacity(&key.asked)?;
         }
         Ok(recorded)
     }
@@ -178,11 +178,15 @@ impl Queue {
 
     /// INVARIANT: at the limit, new keys are rejected. An existing key is never evicted early. Tested by
     /// `keys_beyond_the_limit_are_refused_until_others_expire`.
-    fn check_key_capacity(&self) -> Result<(), Error> {
+    fn check_key_capacity(&self, key: &IdempotencyKey) -> Result<(), Error> {
         let state = self.state.lock();
         let published = self.database.published.load();
         let kept = published.expiries.live(now_ms()) + state.head.records_above(published.version);
-        if kept < self.options.keys_max {
+        let most = match key.key.starts_with(IdempotencyKey::OF_CALL) {
+            true => self.options.keys_max / 2,
+            false => self.options.keys_max,
+        };
+        if kept < most {
             return Ok(());
         }
         let message = format!(
