@@ -1,7 +1,7 @@
 import js from "@eslint/js";
 import globals from "globals";
 
-const browser = ["dataplane/protocols/console/assets/*.js"];
+const browser = ["dataplane/protocols/console/assets/*.js", "examples/notes/*.js"];
 
 export default [
     js.configs.recommended,
