@@ -153,6 +153,12 @@ impl Server {
         )
     }
 
+    /// The API for a user with a call-only token, if the server requires tokens.
+    pub fn api_of_user(&self, database: &Database, user: &str) -> Option<Api> {
+        let token = self.tokens.as_ref()?.calling(database.id, user);
+        Some(Api::at(self.site.url(), Some(&token)))
+    }
+
     /// The options that a command for another server needs to act on this one.
     pub fn target_options(&self) -> String {
         String::from_iter(

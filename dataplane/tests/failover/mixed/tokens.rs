@@ -3,7 +3,7 @@
 use aws_lc_rs::signature::Ed25519KeyPair;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use orion::auth::{Claims, SigningKey};
+use orion::auth::{Claims, Right, SigningKey};
 use orion_api::DatabaseId;
 use std::sync::Arc;
 
@@ -37,6 +37,16 @@ impl Tokens {
             id: Some(database.to_string()),
             ..Claims::default()
         })
+    }
+
+    /// A token of a user that may only call procedures.
+    pub fn calling(&self, database: DatabaseId, user: &str) -> String {
+        let claims = Claims {
+            id: Some(database.to_string()),
+            a: Some(Right::Call),
+            ..Claims::default()
+        };
+        claims.sign_for(user, &self.0).expect("signed")
     }
 
     fn sign(&self, claims: Claims) -> String {

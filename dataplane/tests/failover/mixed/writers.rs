@@ -1,10 +1,11 @@
-//! The [`Writers`]: clients that insert rows into all live databases, and record each reply.
+//! The [`Writers`]: clients that insert rows into all live databases, and record each reply. A third of the rows come in
+//! concurrent transactions.
 
 use super::HRANA_MARKER;
 use super::ledger::Ledger;
 use super::model::Database;
 use super::server::Server;
-use orion_api::client::{Client, SqlOptions};
+use orion_api::client::{Client, Error, SqlOptions};
 use orion_api::hrana::Statement;
 use orion_api::{Code, DatabaseId, Kind};
 use parking_lot::Mutex;
@@ -117,7 +118,11 @@ impl Shared {
         let insert = Statement::new(format!("INSERT INTO ledger VALUES ({row}, {filler})"));
         target.ledger.begin(row);
         let client = &target.clients[row as usize % target.clients.len()];
-        let Err(error) = client.execute(insert, &SqlOptions::default()).await else {
+        let written = match bytes % 3 {
+            0 => write_concurrently(client, insert).await,
+            _ => client.execute(insert, &SqlOptions::default()).await.map(drop),
+        };
+        let Err(error) = written else {
             target.ledger.acknowledge(row);
             return true;
         };
@@ -129,4 +134,22 @@ impl Shared {
         }
         false
     }
+}
+
+async fn write_concurrently(client: &Client, insert: Statement) -> Result<(), Error> {
+    let mut stream = client.stream();
+    let written = async {
+        for statement in [
+            Statement::new("BEGIN CONCURRENT"),
+            insert,
+            Statement::new("COMMIT"),
+        ] {
+            stream.execute(statement).await?;
+        }
+        Ok(())
+    };
+    let written = written.await;
+    // The outcome is known, also if the stream is lost.
+    let _ = stream.close().await;
+    written
 }

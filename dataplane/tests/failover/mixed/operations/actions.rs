@@ -74,6 +74,31 @@ pub async fn act(world: &mut World) {
             .await;
         assert_eq!(count, Value::Integer(rows + committed), "{it}");
     }
+    call_as_user(world, &database, &id.to_string()).await;
+}
+
+/// A user's token reads the rows of its claim through an exposed procedure, and may call no other.
+async fn call_as_user(world: &World, database: &Database, user: &str) {
+    let (server, name) = (world.server_of(database), &database.name);
+    let Some(api) = server.api_of_user(database, user) else {
+        return;
+    };
+    let statements = ["SELECT DISTINCT id FROM acted WHERE id = :user"];
+    let mine = json!({"statements": statements, "exposed": true, "claims": {"user": "sub"}});
+    let path = format!("/{name}/procedures/mine");
+    eventually(&path, async || {
+        server.api().send(&format!("PUT {path}"), &mine).await
+    })
+    .await;
+    let called = eventually(&path, async || api.send(&format!("POST {path}"), "{}").await).await;
+    assert_eq!(called["results"][0]["rows"], json!([[user]]), "{database}");
+    eventually("another procedure is refused", async || {
+        match api.send(&format!("POST /{name}/procedures/act"), "{}").await {
+            Ok(reply) => panic!("{database} has run a procedure that is not exposed: {reply}"),
+            Err(error) => error.contains("does not allow").then_some(()).ok_or(error),
+        }
+    })
+    .await;
 }
 
 /// So many live databases in `wanted` places. The missing ones are created.
