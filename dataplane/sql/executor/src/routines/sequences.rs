@@ -73,6 +73,10 @@ impl Caller<'_> {
         if !is_passed {
             self.store(&counter, number, is_called)?;
         }
+        // Its result must not show whether another transaction has passed the number, or a replay would differ.
+        if action == "advance" {
+            return Ok(None);
+        }
         if action == "setval" {
             let unused = if is_called { 0 } else { options.increment };
             self.site
