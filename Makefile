@@ -43,7 +43,7 @@ test: tools ## The short tier, which CI runs; installs what it needs from the pa
 	$(CARGO_TEST)
 	$(CLIENT_TESTS)
 	$(TEST_BINARY) tests/console/run
-	$(TEST_BINARY) tests/limits/run test_guards.py
+	$(TEST_BINARY) tests/limits/run test_guards.py test_calls.py test_concurrent.py
 	$(TEST_BINARY) tests/packaging/run
 
 compare: tools test-build ## The SQL dialects against a real PostgreSQL and a real MySQL, in short form

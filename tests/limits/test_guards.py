@@ -121,19 +121,12 @@ GUARDS = [
     ("revoked", after("tokens", "revoke", "{}"), False, False, "revoked"),
     ("this-table", with_rights("t:data_read,data_add,data_update", "other:data_read"), BY_TABLE, BY_TABLE, "data_"),
     ("other-table", with_rights("other:data_read,data_add"), False, False, "data_"),
+    ("call-only", lambda node, name: node.token("-d", name, "-a", "call"), False, False, "does not allow"),
     ("blocked", after("block", "{}"), False, False, "blocked"),
     ("writes-blocked", after("block", "{}", "--writes"), True, False, "blocked"),
     ("read-quota", over_quota("--rows-read-per-month"), False, False, "quota"),
     ("write-quota", over_quota("--rows-written-per-month"), True, False, "quota"),
 ]
-
-
-@pytest.fixture(scope="module")
-def fleet(tmp_path_factory):
-    """The node that has the databases, and a node of another group."""
-    folder, lines = tmp_path_factory.mktemp("fleet"), ["fleet: {name: main}"]
-    with doors.node(folder, *lines, group="a") as a, doors.node(folder, *lines, "default_database: ''", group="b") as b:
-        yield a, b
 
 
 @pytest.fixture
