@@ -224,6 +224,16 @@ spec:
                                   maxLength: 512
                                   minLength: 1
                                   type: string
+                                callOnly:
+                                  description: Whether its tokens may only call exposed procedures, whatever they say.
+                                  type: boolean
+                                database:
+                                  description: "The one database that all its tokens are for, in place of `databaseClaim`. It needs `callOnly`."
+                                  maxLength: 128
+                                  type: string
+                                  x-kubernetes-validations:
+                                  - message: must contain only a to z, 0 to 9, '-', '_' and '.', and must begin with a letter or digit
+                                    rule: "self.matches('^[a-z0-9][-_.a-z0-9]*$')"
                                 databaseClaim:
                                   description: The claim with the name of a database, or with a list of names.
                                   maxLength: 512
@@ -250,10 +260,16 @@ spec:
                                   type: string
                               required:
                               - audience
-                              - databaseClaim
                               - issuer
                               - url
                               type: object
+                              x-kubernetes-validations:
+                              - message: "jwks: set either databaseClaim or database"
+                                rule: "has(self.databaseClaim) != has(self.database)"
+                              - message: "jwks: database needs callOnly, and cannot have a databasePrefix"
+                                rule: "!has(self.database) || (has(self.callOnly) && self.callOnly && !has(self.databasePrefix))"
+                              - message: "jwks: a token cannot be an admin's with callOnly; remove adminClaim"
+                                rule: "!has(self.adminClaim) || !has(self.callOnly) || !self.callOnly"
                             maxItems: 16
                             type: array
                             x-kubernetes-list-map-keys:
