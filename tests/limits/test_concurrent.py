@@ -202,9 +202,10 @@ def test_a_sequence_gives_each_transaction_its_own_numbers(fleet, name):
     with contextlib.ExitStack() as stack:
         first, second = (stack.enter_context(contextlib.closing(Postgres(it, name, it.admin))) for it in fleet)
         first.run("CREATE SEQUENCE ticket INCREMENT 10; CREATE TABLE sale (id bigint PRIMARY KEY)")
-        for client, number in (first, 1), (second, 11):
+        for client, number in (first, 1), (second, 21):
             client.run("BEGIN CONCURRENT")
             assert client.run("INSERT INTO sale VALUES (nextval('ticket')) RETURNING id") == [number]
+            assert client.run("SELECT nextval('ticket')") == [number + 10]
         second.run("COMMIT")
         first.run("COMMIT")
-        assert first.run("SELECT nextval('ticket')") == [21]
+        assert first.run("SELECT nextval('ticket')") == [41]

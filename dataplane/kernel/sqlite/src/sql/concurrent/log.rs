@@ -1,5 +1,6 @@
 //! The [`Log`] of a concurrent transaction: its statements, and a digest of what its client saw of each.
 
+use crate::sql::dialect::tokens;
 use crate::sql::statement::{Source, Wanted, row_bytes, value_of};
 use crate::sql::{Args, Error, Kind, Rights, StatementResult};
 use crate::vfs::{Held, Tape};
@@ -95,10 +96,15 @@ pub(super) fn with_row(digest: u64, row: &Row<'_>) -> rusqlite::Result<u64> {
 
 /// The digest of all that a client learns from a statement whose rows have the digest `rows`. There is none for a
 /// statement that a limit or a fault has ended, because it has changed nothing and tells nothing about the data.
-pub(super) fn digest(result: &Result<StatementResult, Error>, rows: u64) -> Option<u64> {
+pub(super) fn digest(sql: &str, result: &Result<StatementResult, Error>, rows: u64) -> Option<u64> {
     match result {
         Ok(result) => {
-            let digest = with(rows, 6, &result.affected_row_count.to_le_bytes());
+            // A function such as `nextval` may write in one run only. The ports do not report that for a SELECT.
+            let is_select = tokens::of_statement(sql)
+                .next()
+                .is_some_and(|verb| verb.is("SELECT"));
+            let changed = if is_select { 0 } else { result.affected_row_count };
+            let digest = with(rows, 6, &changed.to_le_bytes());
             let rowid = result.last_insert_rowid.map(i64::to_le_bytes);
             let digest = with(digest, 7, rowid.as_ref().map_or(&[], |bytes| bytes));
             let notes = result.notes.iter();

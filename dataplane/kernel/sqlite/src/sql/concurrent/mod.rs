@@ -93,11 +93,12 @@ impl Concurrent {
     /// Runs a statement, and also returns the digest of its outcome.
     fn digesting(
         &self,
+        sql: &str,
         run: impl FnOnce() -> Result<StatementResult, Error>,
     ) -> (Result<StatementResult, Error>, Option<u64>) {
         self.rows.set(Some(0));
         let result = run();
-        let digest = log::digest(&result, self.rows.take().unwrap_or(0));
+        let digest = log::digest(sql, &result, self.rows.take().unwrap_or(0));
         (result, digest)
     }
 }
@@ -162,7 +163,10 @@ impl Connection {
         let taken = budget.taken();
         let cpu_before = thread_time();
         let run = || self.run_in_scope(statement, source, wanted, budget, began);
-        let ((result, digest), tape) = self.link.inputs().recording(|| self.concurrent.digesting(run));
+        let ((result, digest), tape) = self
+            .link
+            .inputs()
+            .recording(|| self.concurrent.digesting(source.sql, run));
         let Some(digest) = digest.filter(|_| !self.is_autocommit()) else {
             return result;
         };

@@ -98,7 +98,7 @@ impl Connection {
         let cause = match self
             .link
             .inputs()
-            .replaying(entry.tape, || self.concurrent.digesting(run))
+            .replaying(entry.tape, || self.concurrent.digesting(&entry.sql, run))
         {
             Some((Err(error), None)) => return Err(error.of_replay()),
             Some((_, digest)) if digest == Some(entry.digest) && !self.is_autocommit() => return Ok(()),
