@@ -160,6 +160,18 @@ async fn dies_at_under(point: &str, n: u64, mut oracle: Oracle, writers: usize) 
     // machine would give the database a base of its own, which is never packed.
     let mut first = Server::start(dir.path(), Some(&format!("{point}:1000000"))).await;
     oracle.check(&first).await;
+    if point.starts_with("unpack::") {
+        // Fast writers would outgrow a pack before the first flush, and leave nothing to unpack.
+        let client = orion_api::client::Client::new(&first.url, None).expect("a client");
+        let flushed = async {
+            while client.metrics().await.expect("metrics").storage.overlay_pages > 0 {
+                tokio::time::sleep(Duration::from_millis(50)).await;
+            }
+        };
+        tokio::time::timeout(server::TIMEOUT, flushed)
+            .await
+            .expect("the database is packed");
+    }
     first.kill();
     let order = format!("{point}:{n}");
     let mut server = Server::start(dir.path(), Some(&order)).await;
