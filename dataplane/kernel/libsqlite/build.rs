@@ -285,7 +285,8 @@ const ROWIDS: [Addition; 6] = [
         1,
         " i64 iSequence = 0;",
     ),
-    // The counter of AUTOINCREMENT never goes down, and does not count a rowid that the callback has replaced.
+    // The counter of AUTOINCREMENT never goes down, and does not count a rowid that the callback has
+    // replaced.
     (
         "\n      if( v<pMem->u.i+1 ){\n        v = pMem->u.i + 1;\n      }",
         1,

@@ -30,8 +30,8 @@ pub trait Site: Host {
     /// The format level that the database's group writes.
     fn format_level(&self) -> u32;
 
-    /// Returns the number that a rising sequence gives, which is `next` unless concurrent transactions draw from it
-    /// too. The sequence of a table's rowids has the table's name.
+    /// Returns the number that a rising sequence gives, which is `next` unless concurrent transactions draw
+    /// from it too. The sequence of a table's rowids has the table's name.
     fn draw_number(&self, sequence: &str, next: i64, step: i64) -> i64;
 
     /// Makes those transactions go on after `last`.

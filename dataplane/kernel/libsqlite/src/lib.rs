@@ -34,7 +34,8 @@ pub const ASK_FRAME: c_int = 2;
 /// Answers a question about a name.
 pub type OnDemand = unsafe extern "C" fn(*mut libsqlite3_sys::sqlite3, *const c_char, c_int) -> c_int;
 
-/// Gets its own argument, the name of a table and the rowid that SQLite would generate. Returns the rowid to use.
+/// Gets its own argument, the name of a table and the rowid that SQLite would generate. Returns the rowid to
+/// use.
 pub type OnRowid = unsafe extern "C" fn(*mut c_void, *const c_char, i64) -> i64;
 
 unsafe extern "C" {

@@ -1,4 +1,5 @@
-//! Decides whether a transaction is concurrent: by its BEGIN, the connection's setting, or the database's default.
+//! Decides whether a transaction is concurrent: by its BEGIN, the connection's setting, or the database's
+//! default.
 
 use crate::Dialect;
 use crate::error::Error;
@@ -8,8 +9,8 @@ use orion_lexer::names::CONCURRENT_DEFAULT;
 use pgwire::messages::response::TransactionStatus;
 use std::time::{Duration, Instant};
 
-/// How long a connection in SQLite's dialect relies on the database's default. It has no cached schema that would
-/// show a change.
+/// How long a connection in SQLite's dialect relies on the database's default. It has no cached schema that
+/// would show a change.
 const DEFAULT_KEPT_FOR: Duration = Duration::from_secs(10);
 
 /// The database's default, as a connection has read it.
@@ -55,8 +56,8 @@ impl Executor {
             })
     }
 
-    /// That statement has failed on an outdated schema. If the new schema has another default, the next attempt begins
-    /// the transaction anew.
+    /// That statement has failed on an outdated schema. If the new schema has another default, the next
+    /// attempt begins the transaction anew.
     pub async fn follow_default(&mut self, before: &Unbegun) -> Result<(), Error> {
         if before.default != self.believed_default() && self.has_begun() {
             self.stream.roll_back().await?;

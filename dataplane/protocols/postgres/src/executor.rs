@@ -427,8 +427,8 @@ impl Executor {
             .filter(|_| self.settings.dialect() == crate::Dialect::Postgres && !self.stream.is_pinned())
     }
 
-    /// Runs the [`Executor::lock_statements`]. A transaction that had not begun has not begun after a timeout either,
-    /// so a rollback to a savepoint still works.
+    /// Runs the [`Executor::lock_statements`]. A transaction that had not begun has not begun after a timeout
+    /// either, so a rollback to a savepoint still works.
     pub async fn lock_within(&mut self, patience: Option<Duration>) -> Result<(), Error> {
         let before = self.transaction.get_or_insert_default().sqlite.clone();
         let mut begin = self.lock_statements();

@@ -526,7 +526,8 @@ fn with_moment(mut error: Error, moment: Option<&str>) -> Error {
     error
 }
 
-/// INVARIANT: a token that may only call procedures gets in nowhere else. Tested by `tests/limits/test_guards.py`.
+/// INVARIANT: a token that may only call procedures gets in nowhere else. Tested by
+/// `tests/limits/test_guards.py`.
 fn may_enter(grant: &Grant, caller: &Caller) -> bool {
     grant.calls().is_none() || caller.entrance == Entrance::Procedures
 }

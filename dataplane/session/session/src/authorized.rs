@@ -67,8 +67,8 @@ impl Authorized {
         Identity::of(self.caller.token.as_deref())
     }
 
-    /// Returns the procedures that the token may call, if it may do nothing else. Its request runs nothing until a
-    /// handler has taken them, and that handler must enforce them.
+    /// Returns the procedures that the token may call, if it may do nothing else. Its request runs nothing
+    /// until a handler has taken them, and that handler must enforce them.
     pub fn take_calls(&mut self) -> Option<Arc<Calls>> {
         self.admitted.calls.take()
     }

@@ -95,8 +95,8 @@ pub struct Transaction<'a> {
     schema: &'static [&'static str],
     access: Access,
     rights: Option<Arc<Rights>>,
-    /// Whether the errors of the client's statements have only their code, unless `RAISE` has caused them. SQLite's
-    /// messages can quote rows that the statement does not return.
+    /// Whether the errors of the client's statements have only their code, unless `RAISE` has caused them.
+    /// SQLite's messages can quote rows that the statement does not return.
     pub hides_messages: bool,
     /// The database that it runs in.
     pub database: DatabaseId,

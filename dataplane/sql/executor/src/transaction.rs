@@ -67,7 +67,8 @@ impl Transaction {
         self.begun == Some(Begin::Concurrent)
     }
 
-    /// Returns the statements that make a concurrent transaction take the write lock. The caller must run them.
+    /// Returns the statements that make a concurrent transaction take the write lock. The caller must run
+    /// them.
     pub fn lock(&self) -> Vec<String> {
         let verbs = ["SAVEPOINT", "RELEASE"]
             .into_iter()

@@ -1,5 +1,5 @@
-//! The [`Writers`]: clients that insert rows into all live databases, and record each reply. A third of the rows come in
-//! concurrent transactions.
+//! The [`Writers`]: clients that insert rows into all live databases, and record each reply. A third of the
+//! rows come in concurrent transactions.
 
 use super::HRANA_MARKER;
 use super::ledger::Ledger;

@@ -188,8 +188,8 @@ pub struct IdempotencyKey {
 }
 
 impl IdempotencyKey {
-    /// The start of the keys of tokens that may only call procedures. Those get half of a database's keys, so that users
-    /// cannot use up the keys of its backend. No header can hold this character.
+    /// The start of the keys of tokens that may only call procedures. Those get half of a database's keys, so
+    /// that users cannot use up the keys of its backend. No header can hold this character.
     pub const OF_CALL: &str = "\0";
 }
 

@@ -6,7 +6,8 @@
 //! that has already read may write only if its version is still the newest. Otherwise SQLite returns
 //! `SQLITE_BUSY_SNAPSHOT`, which is the only BUSY error that occurs.
 //!
-//! A concurrent transaction asks for the lock only at its COMMIT, and the stream then has its connection replay it.
+//! A concurrent transaction asks for the lock only at its COMMIT, and the stream then has its connection
+//! replay it.
 //!
 //! # Timeouts
 //! A watchdog rolls back a transaction that is idle or open for too long, or that keeps too much memory

@@ -396,8 +396,8 @@ impl Connection {
                 *lost = None;
                 Ok(())
             }
-            // The client ends its transaction here, and learns that it was lost. After a conflict it must roll back, or
-            // it could take a repeated COMMIT for a success.
+            // The client ends its transaction here, and learns that it was lost. After a conflict it must
+            // roll back, or it could take a repeated COMMIT for a success.
             Some(step) if (step == TransactionControl::Commit || releases_all) && !error.is_busy() => {
                 let error = error.clone();
                 *lost = None;

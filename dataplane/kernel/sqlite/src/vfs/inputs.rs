@@ -1,5 +1,5 @@
-//! [`Inputs`]: what a statement gets from outside its text and its database. That is the time, random values and
-//! generated numbers.
+//! [`Inputs`]: what a statement gets from outside its text and its database. That is the time, random values
+//! and generated numbers.
 //!
 //! A concurrent transaction records them on a [`Tape`], so that its replay gets the same ones.
 
@@ -81,7 +81,8 @@ impl Inputs {
         }
     }
 
-    /// Runs a statement, and returns its tape. There is none if another statement got in the way of its numbers.
+    /// Runs a statement, and returns its tape. There is none if another statement got in the way of its
+    /// numbers.
     pub(crate) fn recording<T>(&self, run: impl FnOnce() -> T) -> (T, Option<Tape>) {
         let tape = Tape {
             seed: rand::random(),
@@ -91,7 +92,8 @@ impl Inputs {
         self.with_tape(tape, Mode::Recording, run)
     }
 
-    /// Runs a statement with the inputs of its first run. Returns `None` if one of its numbers was taken meanwhile.
+    /// Runs a statement with the inputs of its first run. Returns `None` if one of its numbers was taken
+    /// meanwhile.
     pub(crate) fn replaying<T>(&self, tape: Tape, run: impl FnOnce() -> T) -> Option<T> {
         let (result, tape) = self.with_tape(tape, Mode::Replaying, run);
         tape.map(|_| result)
@@ -136,7 +138,8 @@ impl Inputs {
         self.draw(Draw { key, next, step }, Check::Counter)
     }
 
-    /// Makes a sequence go on after `last`. A replay does not do that again, because others may have drawn since.
+    /// Makes a sequence go on after `last`. A replay does not do that again, because others may have drawn
+    /// since.
     pub(crate) fn set_number(&self, sequence: &str, last: i64) {
         if self.on_tape(|running| running.mode) != Some(Mode::Replaying) {
             self.numbers.set(Key::of(sequence.as_bytes()), last);

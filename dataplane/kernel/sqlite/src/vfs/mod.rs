@@ -17,8 +17,8 @@
 //! SQLite then writes its journal to a temporary file, and its pages go to a `spill`, which only this
 //! transaction reads. `COMMIT_PHASETWO` commits the spill, and the end of the write lock discards it.
 //!
-//! A *private* transaction skips the backend in step 2, and cannot take step 4. A concurrent transaction runs as one
-//! until its replay.
+//! A *private* transaction skips the backend in step 2, and cannot take step 4. A concurrent transaction runs
+//! as one until its replay.
 //!
 //! INVARIANT: only `Backend::commit` changes a database. No journal outlives its transaction, WAL files
 //! cannot be opened, and pragmas that would need them are refused (`pragma`). Tested by
@@ -30,10 +30,10 @@
 //! drop its cache. Tested by `a_large_transaction_that_is_refused_leaves_nothing_in_the_cache`.
 //! INVARIANT: no panic unwinds into SQLite. A panic becomes an error and poisons the connection.
 //!
-//! `main_file`, `spill`, `temp_file`, `scratch`, `pragma`, `inputs`, `numbers` and `link` are safe code and make the
-//! decisions. `ffi`, `allocator`, `control`, `counters`, `function`, `heap`, `matches`, `on_demand`,
-//! `preupdate`, `private_file`, `private_statement`, `table` and `table_function` use the C interface, and are the only
-//! unsafe code of the product.
+//! `main_file`, `spill`, `temp_file`, `scratch`, `pragma`, `inputs`, `numbers` and `link` are safe code and
+//! make the decisions. `ffi`, `allocator`, `control`, `counters`, `function`, `heap`, `matches`, `on_demand`,
+//! `preupdate`, `private_file`, `private_statement`, `table` and `table_function` use the C interface, and
+//! are the only unsafe code of the product.
 
 mod allocator;
 mod control;

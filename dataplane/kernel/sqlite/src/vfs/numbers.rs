@@ -1,11 +1,13 @@
-//! [`Numbers`]: the counters from which the connections of one database draw rowids and the numbers of sequences.
+//! [`Numbers`]: the counters from which the connections of one database draw rowids and the numbers of
+//! sequences.
 //!
-//! Concurrent transactions do not see each other's rows, so SQLite would give them all the same rowid. While one is
-//! open, every writer therefore draws from these counters. At other times the holder of the write lock gets SQLite's own
-//! number. The counter still notes it, because the next concurrent transaction may begin before it can see that commit.
+//! Concurrent transactions do not see each other's rows, so SQLite would give them all the same rowid. While
+//! one is open, every writer therefore draws from these counters. At other times the holder of the write lock
+//! gets SQLite's own number. The counter still notes it, because the next concurrent transaction may begin
+//! before it can see that commit.
 //!
-//! INVARIANT: no other statement draws between two numbers of one statement. MySQL's drivers and some ORMs compute the
-//! ids of an INSERT from the last one. Tested by `the_ids_of_a_statement_are_consecutive`.
+//! INVARIANT: no other statement draws between two numbers of one statement. MySQL's drivers and some ORMs
+//! compute the ids of an INSERT from the last one. Tested by `the_ids_of_a_statement_are_consecutive`.
 
 use super::Backend;
 use foldhash::fast::RandomState;
@@ -63,7 +65,8 @@ pub(super) struct Draw {
 #[derive(Debug, Default)]
 struct Counter {
     last: Option<i64>,
-    /// The first `next` that a holder of the write lock has seen. Lower numbers may have been given without the counter.
+    /// The first `next` that a holder of the write lock has seen. Lower numbers may have been given without
+    /// the counter.
     floor: Option<i64>,
 }
 
@@ -116,7 +119,8 @@ impl Numbers {
         }
     }
 
-    /// Draws for the holder of the write lock, which never waits. It takes the counter away from another statement.
+    /// Draws for the holder of the write lock, which never waits. It takes the counter away from another
+    /// statement.
     pub(super) fn draw_locked(&self, drawer: Drawer, draw: Draw) -> i64 {
         let state = &mut *self.state.lock();
         let key = draw.key;
@@ -135,7 +139,8 @@ impl Numbers {
         counter.advance(draw)
     }
 
-    /// Waits until no other statement draws from a counter, and claims it. Nothing is claimed if that takes too long.
+    /// Waits until no other statement draws from a counter, and claims it. Nothing is claimed if that takes
+    /// too long.
     pub(super) fn claim(&self, drawer: Drawer, key: Key) {
         let mut state = self.state.lock();
         let is_claimed = |state: &mut State| state.claims.iter().any(|claim| claim.key == key);
@@ -153,7 +158,8 @@ impl Numbers {
         has_claim.then(|| state.counters.entry(key).or_default().advance(draw))
     }
 
-    /// Whether a `number` that a transaction has drawn is certain to be its own. The caller has the write lock.
+    /// Whether a `number` that a transaction has drawn is certain to be its own. The caller has the write
+    /// lock.
     pub(super) fn confirm(&self, draw: Draw, number: i64) -> bool {
         let state = &mut *self.state.lock();
         let counter = state.counters.entry(draw.key).or_default();

@@ -1,7 +1,8 @@
 //! A [`Procedure`] is a named list of statements, which runs as one transaction with the rights of its caller.
 //!
-//! A call-only token has all rights on data, but only within the procedures that are exposed. A procedure tells its
-//! callers apart by their claims, which are ordinary parameters. So a shared connection keeps nothing of an identity.
+//! A call-only token has all rights on data, but only within the procedures that are exposed. A procedure
+//! tells its callers apart by their claims, which are ordinary parameters. So a shared connection keeps
+//! nothing of an identity.
 
 use super::{Kind, Row, SCHEMA};
 use crate::request::{Reply, Request};
@@ -167,8 +168,8 @@ impl Client {
             .ok_or_else(refusal)
     }
 
-    /// What the idempotency keys of this client's calls start with, so that no user gets another's reply. It is
-    /// empty for a procedure without claims and a token that is not call-only.
+    /// What the idempotency keys of this client's calls start with, so that no user gets another's reply. It
+    /// is empty for a procedure without claims and a token that is not call-only.
     fn key_scope(&self, procedure: &Procedure) -> Result<String, Abort> {
         let claims = procedure.claims_of(&self.identity)?;
         if claims.is_empty() && self.calls.is_none() {
@@ -212,7 +213,8 @@ pub(super) fn check(row: &Row, transaction: &mut Transaction<'_>) -> Result<(), 
         let described = transaction.describe_for_client(statement.sql())?.params;
         parameters.extend(described.into_iter().filter_map(|parameter| parameter.name));
     }
-    // After such a typing error, the caller would choose the value that the author meant to take from the token.
+    // After such a typing error, the caller would choose the value that the author meant to take from the
+    // token.
     for claim in procedure.claims.keys() {
         let mut spellings = parameters
             .iter()
@@ -313,8 +315,8 @@ async fn call_as(client: &Client, request: &mut Request) -> Reply {
     request.reply(job.keeping_to_rights()).await
 }
 
-/// Puts the client's scope before the request's idempotency key, and returns the scope if there is a key. A stored reply
-/// is sent without running the procedure, so this also checks that the client may call it.
+/// Puts the client's scope before the request's idempotency key, and returns the scope if there is a key. A
+/// stored reply is sent without running the procedure, so this also checks that the client may call it.
 async fn scope_key(client: &Client, request: &mut Request) -> Result<Option<String>, Error> {
     let Some(key) = &mut request.key else {
         return Ok(None);

@@ -40,8 +40,8 @@ impl Identity {
         )
     }
 
-    /// The claim at a path, as an SQL value. A list or an object becomes JSON. There is none for a null or an empty text,
-    /// which all users who lack the claim would share.
+    /// The claim at a path, as an SQL value. A list or an object becomes JSON. There is none for a null or an
+    /// empty text, which all users who lack the claim would share.
     pub fn value(&self, path: &str) -> Option<Value> {
         Some(match claim(&self.0, path) {
             Json::Null => return None,

@@ -11,8 +11,8 @@
 //! - `id`: the id or name of the only database that `a` applies to. Without it, `a` applies to all databases.
 //!   A null or empty `id` is a signer's mistake, so the token is rejected unless it has `p` or `admin`.
 //! - `a`: `ro`, `rw` (the default) or `roa`. Orion does not support ATTACH, so `roa` means `ro`. With
-//!   `call`, the token may only call exposed procedures, also in the databases of `p`. That rules out `admin`,
-//!   `provision` and `history`.
+//!   `call`, the token may only call exposed procedures, also in the databases of `p`. That rules out
+//!   `admin`, `provision` and `history`.
 //! - `procedures`: the only procedures that such a token may call.
 //! - `db_prefix`: `a` applies to the databases whose names start with this text, and `id` to none. Such a
 //!   token should have an empty `p` too, or a server that does not know the claim lets it into all databases.

@@ -39,8 +39,8 @@ impl SharedAuth {
         self.unverified(token)?.into_only_database()
     }
 
-    /// Whether a JWT says that it may only call procedures. The token is not verified, so the result only selects the
-    /// requests to send with it.
+    /// Whether a JWT says that it may only call procedures. The token is not verified, so the result only
+    /// selects the requests to send with it.
     pub fn only_calls(&self, token: &str) -> bool {
         self.unverified(token)
             .is_some_and(|grant| grant.calls().is_some())

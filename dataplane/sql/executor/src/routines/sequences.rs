@@ -73,7 +73,8 @@ impl Caller<'_> {
         if !is_passed {
             self.store(&counter, number, is_called)?;
         }
-        // Its result must not show whether another transaction has passed the number, or a replay would differ.
+        // Its result must not show whether another transaction has passed the number, or a replay would
+        // differ.
         if action == "advance" {
             return Ok(None);
         }
@@ -167,7 +168,8 @@ impl Caller<'_> {
     }
 }
 
-/// Whether concurrent transactions get different numbers from it. They conflict over those of any other sequence.
+/// Whether concurrent transactions get different numbers from it. They conflict over those of any other
+/// sequence.
 fn is_shared(counter: &Counter) -> bool {
     counter.options.increment > 0 && !counter.options.cycles
 }

@@ -1,8 +1,8 @@
 //! Decides whether a BEGIN starts a concurrent transaction.
 //!
 //! `BEGIN CONCURRENT` does. So does a deferred transaction without a name, if the database has the view
-//! [`CONCURRENT_DEFAULT`]. The default thus commits, moves, branches and is restored with the data. A front end that wants
-//! the write lock at its first write gives its transaction a name.
+//! [`CONCURRENT_DEFAULT`]. The default thus commits, moves, branches and is restored with the data. A front
+//! end that wants the write lock at its first write gives its transaction a name.
 
 use super::log::Log;
 use super::{Private, Start};
@@ -25,8 +25,8 @@ pub(in crate::sql) fn default_statement(value: Option<Switch>) -> &'static str {
 }
 
 impl Connection {
-    /// Whether the BEGIN in `sql`, which has not run yet, starts a private run. A connection that has the write lock
-    /// from an earlier statement of its request keeps it.
+    /// Whether the BEGIN in `sql`, which has not run yet, starts a private run. A connection that has the
+    /// write lock from an earlier statement of its request keeps it.
     pub(in crate::sql) fn begins_privately(&self, sql: &str) -> bool {
         if !self.concurrent.is_allowed || !self.is_autocommit() || !self.link.lacks_write_lock() {
             return false;

@@ -10,7 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// LIMIT: the memory of a log. It also counts as its connection's heap, which the database and the node limit.
+/// LIMIT: the memory of a log. It also counts as its connection's heap, which the database and the node
+/// limit.
 const BYTES_MAX: usize = 1 << 20;
 
 /// LIMIT: the CPU time of the logged statements, which the replay spends again while other writers wait.
@@ -94,12 +95,14 @@ pub(super) fn with_row(digest: u64, row: &Row<'_>) -> rusqlite::Result<u64> {
     })
 }
 
-/// The digest of all that a client learns from a statement whose rows have the digest `rows`. There is none for a
-/// statement that a limit or a fault has ended, because it has changed nothing and tells nothing about the data.
+/// The digest of all that a client learns from a statement whose rows have the digest `rows`. There is none
+/// for a statement that a limit or a fault has ended, because it has changed nothing and tells nothing about
+/// the data.
 pub(super) fn digest(sql: &str, result: &Result<StatementResult, Error>, rows: u64) -> Option<u64> {
     match result {
         Ok(result) => {
-            // A function such as `nextval` may write in one run only. The ports do not report that for a SELECT.
+            // A function such as `nextval` may write in one run only. The ports do not report that for a
+            // SELECT.
             let is_select = tokens::of_statement(sql)
                 .next()
                 .is_some_and(|verb| verb.is("SELECT"));

@@ -1,16 +1,17 @@
 //! Concurrent transactions, which run without the write lock until they commit.
 //!
-//! 1. The transaction runs *privately*: SQLite changes pages of its snapshot, and the VFS lets none of them commit.
+//! 1. The transaction runs *privately*: SQLite changes pages of its snapshot, and the VFS lets none of them
+//!    commit.
 //! 2. The `log` keeps each statement with its inputs, and a digest of what the client saw.
 //! 3. COMMIT asks for the write lock, as any write does. So does a statement that cannot be logged.
-//! 4. With the lock, the caller rolls the private run back and starts the `replay`. If every digest is the same, the
-//!    transaction goes on as an ordinary one. Otherwise it is lost with `SQLITE_BUSY_SNAPSHOT`.
+//! 4. With the lock, the caller rolls the private run back and starts the `replay`. If every digest is the
+//!    same, the transaction goes on as an ordinary one. Otherwise it is lost with `SQLITE_BUSY_SNAPSHOT`.
 //!
-//! Only the replay commits, and that is a serial execution under the write lock. So triggers, foreign keys and the
-//! change feed need no rules of their own. A transaction that has only read commits on its snapshot.
+//! Only the replay commits, and that is a serial execution under the write lock. So triggers, foreign keys
+//! and the change feed need no rules of their own. A transaction that has only read commits on its snapshot.
 //!
-//! INVARIANT: the committed transactions, run one after another in the order of their commits, give the same results
-//! and tables. Tested by `stock_sqlite_agrees_with_the_committed_transactions`.
+//! INVARIANT: the committed transactions, run one after another in the order of their commits, give the same
+//! results and tables. Tested by `stock_sqlite_agrees_with_the_committed_transactions`.
 
 mod begin;
 mod log;
@@ -104,8 +105,8 @@ impl Concurrent {
 }
 
 impl Connection {
-    /// Lets transactions be concurrent. Whenever this connection gets the write lock, its caller must then call
-    /// [`Connection::end_private_run`] and [`Connection::replay`] before anything else runs.
+    /// Lets transactions be concurrent. Whenever this connection gets the write lock, its caller must then
+    /// call [`Connection::end_private_run`] and [`Connection::replay`] before anything else runs.
     pub fn allow_concurrent_transactions(&mut self) {
         self.concurrent.is_allowed = true;
     }
@@ -151,7 +152,8 @@ impl Connection {
         result
     }
 
-    /// Runs a statement and logs it. One that does not fit into the log runs a second time, with the write lock.
+    /// Runs a statement and logs it. One that does not fit into the log runs a second time, with the write
+    /// lock.
     fn run_logged(
         &self,
         statement: &mut Statement<'_>,
@@ -191,8 +193,8 @@ impl Connection {
         result
     }
 
-    /// Called before a statement is prepared. A pragma that changes the connection acts when it is prepared, and a
-    /// rollback does not undo it. The replay of the statements before it would run with its setting.
+    /// Called before a statement is prepared. A pragma that changes the connection acts when it is prepared,
+    /// and a rollback does not undo it. The replay of the statements before it would run with its setting.
     pub(super) fn check_private_pragma(&self, sql: &str) -> Result<(), Error> {
         let words = || tokens::of_statement(sql);
         if !self.link.is_private() || !words().next().is_some_and(|verb| verb.is("PRAGMA")) {
@@ -206,8 +208,8 @@ impl Connection {
         }
     }
 
-    /// Called before work that the log cannot hold. A private transaction that has written asks for the write lock. One
-    /// that has only read goes on as a deferred transaction, so that a report blocks no writer.
+    /// Called before work that the log cannot hold. A private transaction that has written asks for the write
+    /// lock. One that has only read goes on as a deferred transaction, so that a report blocks no writer.
     pub(super) fn stop_logging(&self) -> Result<(), Error> {
         if self.link.is_private() && self.has_changed_pages() {
             return Err(self.needs_write_lock());

@@ -1,6 +1,7 @@
 //! Runs the log of a concurrent transaction again, under the write lock.
 //!
-//! Usage, insights and the audit log have counted its statements in the private run, and do not count them again.
+//! Usage, insights and the audit log have counted its statements in the private run, and do not count them
+//! again.
 
 use super::Start;
 use super::log::Entry;
@@ -37,7 +38,8 @@ impl Connection {
         })
     }
 
-    /// Opens the transaction again with the write lock. If that fails, the client's next statement gets the error.
+    /// Opens the transaction again with the write lock. If that fails, the client's next statement gets the
+    /// error.
     pub fn replay(&mut self, replay: Replay) {
         let is_committing = replay.is_committing;
         let has_written = self.is_to_write.get();

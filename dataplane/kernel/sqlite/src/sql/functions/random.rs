@@ -1,5 +1,6 @@
 //! `random()` and `randomblob(N)` from a per-thread generator (`rand::rng`: ChaCha12, seeded by the system).
-//! A statement of a concurrent transaction has a generator of its own, so that its replay gets the same values.
+//! A statement of a concurrent transaction has a generator of its own, so that its replay gets the same
+//! values.
 //!
 //! SQLite's versions share one generator and one lock across the process. A caller could wait for another
 //! database to fill a large blob, or for a descheduled query that holds the lock. An inline statement would

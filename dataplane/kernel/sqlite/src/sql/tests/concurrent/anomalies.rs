@@ -1,4 +1,5 @@
-//! None of the anomalies that Martin Kleppmann's Hermitage tests name occurs. The names are those of Atul Adya's thesis.
+//! None of the anomalies that Martin Kleppmann's Hermitage tests name occurs. The names are those of Atul
+//! Adya's thesis.
 
 use super::Database;
 

@@ -1,4 +1,5 @@
-//! Tests of concurrent transactions. A [`Client`] takes the write lock for its connection as a stream of the engine does.
+//! Tests of concurrent transactions. A [`Client`] takes the write lock for its connection as a stream of the
+//! engine does.
 
 mod anomalies;
 mod oracle;

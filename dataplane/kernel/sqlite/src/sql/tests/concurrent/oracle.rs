@@ -1,5 +1,5 @@
-//! Clients run random transactions in a random interleaving. Stock SQLite then runs the committed ones in the order of
-//! their commits, with the generated ids and random values that the clients saw.
+//! Clients run random transactions in a random interleaving. Stock SQLite then runs the committed ones in the
+//! order of their commits, with the generated ids and random values that the clients saw.
 
 use super::super::fixture::{assert_sound, open_writer};
 use super::super::properties::stock;
@@ -111,7 +111,8 @@ struct Worker {
 
 #[derive(Default)]
 struct History {
-    /// Each with the number of writers before it, and whether it is one. A reader's place is that of its snapshot.
+    /// Each with the number of writers before it, and whether it is one. A reader's place is that of its
+    /// snapshot.
     committed: Vec<((usize, bool), Vec<Seen>)>,
     writers: usize,
     /// Transactions that committed although another writer had committed since their snapshot.
