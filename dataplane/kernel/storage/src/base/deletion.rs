@@ -114,6 +114,10 @@ impl Bases {
         if visited != gone {
             self.note_shared(database, &visited - &gone).await?;
         }
+        // Branches may be writing the manifests of the bases that they keep.
+        let spared = (visited != gone).then_some("manifest");
+        let root = Path::from(format!("db/{database}"));
+        self.store().delete_unfinished(&root, spared).await?;
         self.chains().delete_owners(database).await?;
         if self.shared(database).await?.is_some() && !self.has_bases(database).await? {
             self.store()

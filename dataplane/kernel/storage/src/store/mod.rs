@@ -54,6 +54,8 @@ pub struct Store {
     metrics: Arc<Metrics>,
     timeout: Duration,
     clock: CheckedClock,
+    /// The directory of a `file://` store.
+    folder: Option<Arc<std::path::Path>>,
 }
 
 impl Store {
@@ -69,6 +71,7 @@ impl Store {
         Ok(Store {
             timeout: config.retry.total,
             clock,
+            folder: config.folder().map(Arc::from),
             ..Store::over(objects, uploads, config.is_remote().then(Arc::default))
         })
     }
@@ -100,6 +103,7 @@ impl Store {
             metrics,
             timeout: Retry::default().total,
             clock: CheckedClock::default(),
+            folder: None,
         }
     }
 
@@ -111,6 +115,7 @@ impl Store {
         Store {
             objects: below(&self.objects),
             throttled: below(&self.throttled),
+            folder: self.folder_of(prefix).map(Arc::from),
             ..self.clone()
         }
     }
@@ -308,6 +313,25 @@ impl Store {
             self.delete_all(paths).await?;
         }
         Ok(deleted)
+    }
+
+    /// Deletes what interrupted uploads have left below `prefix` in a local directory, except in the folders
+    /// that are named `spared`. No listing shows those files. An upload that is under way there may fail.
+    pub(crate) async fn delete_unfinished(
+        &self,
+        prefix: &Path,
+        spared: Option<&'static str>,
+    ) -> Result<(), Error> {
+        let Some(folder) = self.folder_of(prefix) else {
+            return Ok(());
+        };
+        let stays = move |folder: &std::path::Path| spared.is_some_and(|name| folder.ends_with(name));
+        let deleted = pieces::run_blocking(move || pieces::delete_unnamed(folder, stays));
+        self.bounded(prefix, deleted).await
+    }
+
+    fn folder_of(&self, prefix: &Path) -> Option<std::path::PathBuf> {
+        self.folder.as_ref().map(|folder| folder.join(prefix.as_ref()))
     }
 
     /// LIMIT: a local directory and the memory store have no time-out of their own, and a remote one has only

@@ -4,8 +4,8 @@
 //! arrives meanwhile waits for all of them. [`InPieces`] bounds that wait. [`Unnamed`] is the temporary file
 //! of an object, which gets its final name when it is complete.
 //!
-//! CRASH: a temporary file stays behind. No listing shows it, so neither garbage collection nor a purge finds
-//! it. [`delete_abandoned`] removes it when the directory is opened at least a day later.
+//! CRASH: a temporary file stays behind, and no listing shows it. [`delete_abandoned`] removes it when the
+//! directory is opened at least a day later, and [`delete_unnamed`] when its database is purged.
 
 use object_store::{Error, MultipartUpload, PutPayload, PutResult, Result, UploadPart};
 use orion_core::{background_io, durable};
@@ -153,6 +153,30 @@ pub(super) fn delete_abandoned(root: PathBuf) -> usize {
         let _ = std::fs::remove_dir(folder);
     }
     deleted
+}
+
+/// Deletes the temporary files below `root` whatever their age, except in the folders that `stays` names.
+pub(super) fn delete_unnamed(root: PathBuf, stays: impl Fn(&Path) -> bool) -> io::Result<()> {
+    let unless_gone = |error: io::Error| match error.kind() {
+        ErrorKind::NotFound => Ok(()),
+        _ => Err(error),
+    };
+    let mut folders = vec![root];
+    while let Some(folder) = folders.pop() {
+        let mut visit = || {
+            for entry in std::fs::read_dir(&folder)? {
+                let entry = entry?;
+                if entry.file_type()?.is_dir() {
+                    folders.extend(Some(entry.path()).filter(|inner| !stays(inner)));
+                } else if is_unnamed(&entry.file_name()) {
+                    std::fs::remove_file(entry.path()).or_else(unless_gone)?;
+                }
+            }
+            Ok(())
+        };
+        visit().or_else(unless_gone)?;
+    }
+    Ok(())
 }
 
 /// Whether it is a name that [`Unnamed::new`] gives, and no object can have.

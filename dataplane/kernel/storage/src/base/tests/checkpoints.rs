@@ -234,6 +234,28 @@ async fn epochs_do_not_see_each_other_and_a_purge_takes_all_of_one_database() {
 }
 
 #[tokio::test]
+async fn a_purge_deletes_the_unfinished_uploads_of_its_database() {
+    let (store, directory) = directory();
+    let (dropped, kept) = (DatabaseId::random(), DatabaseId::random());
+    let unfinished = |database, name| {
+        let path = directory
+            .path()
+            .join(Bases::path(database, EPOCH).as_ref())
+            .join(name);
+        std::fs::create_dir_all(path.parent().expect("a folder")).expect("made");
+        std::fs::write(&path, "rows").expect("written");
+        path
+    };
+    let files = [
+        unfinished(dropped, "manifest/00000000000000000001.manifest#1"),
+        unfinished(dropped, "compacted/table.sst#2"),
+        unfinished(kept, "compacted/table.sst#1"),
+    ];
+    Bases::new(store, options()).purge(dropped).await.expect("purge");
+    assert_eq!(files.map(|file| file.exists()), [false, false, true]);
+}
+
+#[tokio::test]
 async fn a_writer_goes_on_beside_the_merge_of_all_tables() {
     let objects = Arc::new(Garbled::new(Store::memory().objects()));
     let (store, database) = (Store::wrap(objects.clone()), DatabaseId::random());
