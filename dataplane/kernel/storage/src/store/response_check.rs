@@ -15,6 +15,7 @@
 //! <https://docs.aws.amazon.com/AmazonS3/latest/API/ErrorResponses.html>,
 //! <https://learn.microsoft.com/rest/api/storageservices/blob-service-error-codes>.
 
+use super::rewrites::REWRITE_INTERVAL;
 use async_trait::async_trait;
 use chrono::DateTime;
 use http::header::{CONTENT_TYPE, DATE};
@@ -78,7 +79,13 @@ struct Checked {
 impl HttpService for Checked {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let asked = Asked::by(request.method(), request.uri());
+        let is_put = request.method() == Method::PUT;
         let (head, body) = self.client.execute(request).await?.into_parts();
+        // Another node, or an attempt whose reply was lost, has just written the name. Without this pause,
+        // all retries could fall within the second in which the store refuses them.
+        if is_put && head.status == StatusCode::TOO_MANY_REQUESTS {
+            tokio::time::sleep(REWRITE_INTERVAL).await;
+        }
         if let Some(time_ms) = date_ms(&head.headers) {
             self.clock.follow_store(time_ms);
         }
