@@ -38,7 +38,10 @@ fn simulated_seeds_pass() {
 fn the_seeds_that_have_found_faults_pass() {
     simulation::assert_pass(
         &[ROOT],
-        [12, 13, 14, 15, 16, 23, 26, 34, 1007, 1014, 1023, 2104, 3018, 5025].into_iter(),
+        [
+            12, 13, 14, 15, 16, 23, 26, 34, 1007, 1014, 1023, 2104, 3018, 5025, 6089, 6099, 6105,
+        ]
+        .into_iter(),
     );
     simulation::assert_pass(&[CLOUDS], [2004, 3002].into_iter());
 }

@@ -47,6 +47,8 @@ impl Histories {
         let group = &hosted.group;
         let Some(database) = group.catalog.find(name.as_str()) else {
             return Err(match last.filter(|info| info.moved_at_ms.is_some()) {
+                // The other group of this node is about to serve it.
+                Some(info) if self.node.hosted_named(&info.group).is_some() => Error::moving(),
                 Some(info) => Error::new(
                     Code::Moved,
                     format!("database {name} is in group \"{}\"", info.group),
