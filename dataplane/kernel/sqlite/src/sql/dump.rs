@@ -214,6 +214,39 @@ pub fn dump_tables(
     result.map_err(|error| pool_exhausted_or(error, newest))
 }
 
+/// Gives the empty database `to` the schema of `from`, its migrations and its procedures.
+pub fn copy_schema(from: &mut Connection, to: &mut Connection) -> Result<(), DumpError> {
+    /// Each write is one statement.
+    struct Statements(Vec<String>);
+
+    impl Write for Statements {
+        fn write(&mut self, statement: &[u8]) -> io::Result<usize> {
+            self.0
+                .push(String::from_utf8(statement.to_vec()).map_err(io::Error::other)?);
+            Ok(statement.len())
+        }
+
+        fn flush(&mut self) -> io::Result<()> {
+            Ok(())
+        }
+    }
+
+    let limits = &from.options().limits;
+    let budget = &Budget::lasting(limits.statement_time, limits.result_bytes);
+    let source = Limited {
+        connection: from,
+        budget,
+        newest: &mut budget.again(),
+    };
+    // The pragma gives page 1 to a database without tables.
+    let mut statements = Statements(vec!["BEGIN; PRAGMA user_version=0".to_owned()]);
+    write(source, &[], &mut statements, For::Schema)?;
+    for statement in statements.0.iter().map(String::as_str).chain(["COMMIT"]) {
+        to.sequence(statement, &mut budget.again())?;
+    }
+    Ok(())
+}
+
 fn whole(source: impl Source, patterns: &[String], out: &mut impl Write) -> Result<(), DumpError> {
     out.write_all(b"PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\n")?;
     write(source, patterns, out, For::Reading)?;
@@ -229,6 +262,8 @@ pub(super) enum For {
     /// To be run in several requests. No statement after a table's rows takes time in proportion to the
     /// table's size, and a large row is sent in [`Pieces`].
     Copying,
+    /// To make a database with the same schema, and without the application's rows.
+    Schema,
 }
 
 /// Writes the dump without a surrounding transaction. Each write to `out` is one whole statement.
@@ -298,13 +333,13 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
         self.tables(false)?;
         self.made_by("type = 'view'", &Args::NONE)?;
         self.tables(true)?;
-        if is_whole {
+        if is_whole && self.purpose != For::Schema {
             self.internal_table("sqlite_sequence", "DELETE FROM sqlite_sequence")?;
             self.internal_table("sqlite_stat1", "ANALYZE sqlite_master")?;
         }
         self.made_by(
             match self.purpose {
-                For::Reading => "type IN ('index', 'trigger')",
+                For::Reading | For::Schema => "type IN ('index', 'trigger')",
                 For::Copying => "type = 'trigger'",
             },
             &Args::NONE,
@@ -401,7 +436,7 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
         let all = "SELECT name, CAST(sql AS BLOB) FROM sqlite_schema";
         for row in self.rows(all, &Args::NONE)? {
             if let [Value::Text(name), Value::Blob(sql)] = row.as_slice()
-                && self.purpose == For::Reading
+                && self.purpose != For::Copying
                 && std::str::from_utf8(sql).is_err()
             {
                 let message = format!("the definition of {name} is not UTF-8: use `orion db export`");
@@ -516,6 +551,9 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
             })
             .collect();
         let table = quoted(name);
+        if self.purpose == For::Schema {
+            return self.rows_of_schema(name, &columns, is_virtual);
+        }
         let rowid = self.rowid_of(name)?;
         if is_virtual && !self.source.takes_rows(&table) {
             return Ok(());
@@ -562,6 +600,26 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
         };
         // A virtual table need not be good at finding a rowid, nor at its order.
         source.each(&table, &columns, rowid.filter(|_| !is_virtual), &mut insert)
+    }
+
+    /// Those rows of a table that belong to the schema.
+    fn rows_of_schema(&mut self, name: &str, columns: &[String], is_virtual: bool) -> Result<(), DumpError> {
+        let table = quoted(name);
+        let from = match name {
+            _ if is_virtual => return self.settings(name, &table),
+            "_orion_migrations" => name,
+            "_orion_actions" => "(SELECT * FROM _orion_actions WHERE kind = 'procedure')",
+            _ => return Ok(()),
+        };
+        let head = format!("INSERT INTO {table}({}) VALUES(", columns.join(","));
+        let Dump {
+            source, out, line, ..
+        } = self;
+        source.each(from, columns, None, &mut |values| {
+            line.clear();
+            write_insert(line, &head, values, None)?;
+            out.write_all(line)
+        })
     }
 
     /// The error from scanning a full-text index, if it cannot be scanned. Some contentless forms cannot.

@@ -74,7 +74,7 @@ pub use concurrent::Replay;
 pub use connection::{Connection, InterruptHandle};
 pub use deprecated::TransactionStep;
 pub use dump::{DumpError, dump};
-pub use dump::{dump_tables, terminator};
+pub use dump::{copy_schema, dump_tables, terminator};
 pub use error::OVERLOADED;
 pub use error::{Code, Error, Kind, Loss};
 pub use facts::{Classification, TransactionControl};
