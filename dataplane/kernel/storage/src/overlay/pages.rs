@@ -154,6 +154,18 @@ impl Pages {
         }
     }
 
+    /// Removes the images of a version from the cache in memory. This takes time in proportion to its size.
+    pub fn evict(&self, snapshot: &Snapshot) {
+        for no in (1..=snapshot.extent.page_count).filter_map(PageNo::new) {
+            let changes = snapshot.slot(no).into_iter().flat_map(|slot| slot.chain());
+            let stored = snapshot.stored_key(no).map(|key| key.version);
+            for version in changes.map(|change| change.version).chain(stored) {
+                self.cache
+                    .remove((snapshot.database, snapshot.epoch), no, version);
+            }
+        }
+    }
+
     /// Caches the record keys and images that left the overlay because `after` has a newer checkpoint than
     /// `before`. Also caches the materialized image of pages that have changed again since. `after` has only
     /// deltas for them, and [`Pages::forget`] removed the image that these apply to.

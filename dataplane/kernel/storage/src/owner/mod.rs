@@ -40,6 +40,7 @@ mod failover;
 mod fleets;
 mod forgotten;
 mod groups;
+mod journal;
 #[cfg(test)]
 mod model;
 mod moves;
@@ -63,6 +64,7 @@ pub use deprecated::{Life, Wish};
 pub use failover::Handover;
 pub use fleets::Reports;
 pub use groups::{Founded, Founding, GroupHistory, Plan, Recovered, RecoveryRequest, Taking};
+pub use journal::Journal;
 pub use moves::{Answer, Mailbox};
 pub use names::{LastClaim, NameClaim, NameRelease};
 pub use orion_core::incarnation::Incarnation;
@@ -94,6 +96,12 @@ pub enum Error {
         path: Path,
         /// The number found.
         format: u32,
+    },
+    /// A record is encrypted, and the key is not at hand.
+    #[error("{path} is encrypted, and this node has not got the key")]
+    Sealed {
+        /// The record.
+        path: Path,
     },
     /// An epoch was claimed whose predecessor does not exist.
     #[error("epoch {epoch} of {database} cannot be claimed: there is no epoch before it")]
@@ -132,7 +140,7 @@ impl Error {
             Error::Damaged { .. } => store::Kind::Corrupt,
             Error::Format { .. } => store::Kind::Unsupported,
             Error::Gap { .. } => store::Kind::NotFound,
-            Error::Leftover { .. } | Error::Unconditional => store::Kind::Unsupported,
+            Error::Leftover { .. } | Error::Sealed { .. } | Error::Unconditional => store::Kind::Unsupported,
             Error::Contended { .. } => store::Kind::Unavailable,
         }
     }
