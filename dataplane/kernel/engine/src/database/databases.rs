@@ -59,6 +59,9 @@ enum Key {
 /// them.
 const IDLE_WHERE_SCARCE: Duration = Duration::from_secs(5);
 
+/// The idle time after which a database is closed that only maintenance has used.
+const IDLE_AFTER_MAINTENANCE: Duration = Duration::from_millis(500);
+
 /// Above this many open databases, of about 6 KiB each, that idle time also closes a database.
 const OPEN_MANY: usize = 10_000;
 
@@ -397,13 +400,19 @@ impl Databases {
             // so.
             self.open.retain(|_, database| {
                 let goes_early = are_many && !(is_metered && database.queue.throttle.has_usage());
-                let is_idle = Arc::strong_count(database) == 1
-                    && database.is_idle(if goes_early { short } else { idle_after });
+                let time = match goes_early {
+                    _ if database.is_only_maintained() => IDLE_AFTER_MAINTENANCE.min(short),
+                    true => short,
+                    false => idle_after,
+                };
+                let is_idle = Arc::strong_count(database) == 1 && database.is_idle(time);
                 idle.extend(is_idle.then(|| Arc::clone(database)));
                 !is_idle
             });
-            for database in idle {
-                database.close_connections();
+            if !idle.is_empty() {
+                idle.iter().for_each(|database| database.close_connections());
+                // This fails only while the node stops.
+                let _ = durable::run_blocking(move || idle.iter().for_each(|it| it.release_pages())).await;
             }
             self.past.close_idle();
             // All groups of a node share them.

@@ -43,7 +43,7 @@ pub use counters::{CodeLabel, Counters};
 pub use databases::Databases;
 pub use deprecated::Elsewhere;
 pub use error::{Error, ForwardTo, Redirect};
-pub use handle::{Content, Database, PagePrefix, Pull, ReadSet, Revision, Transfer};
+pub use handle::{Content, Database, PagePrefix, Pull, ReadSet, Revision, Sandbox, Transfer};
 pub use options::{Admission, Audit, IdempotencyKey, Purpose, Recheck, RequestOptions};
 pub use orion_sqlite::sql::{Access, Allowance, Rights};
 pub use settings::Options;

@@ -193,6 +193,8 @@ impl Hosted {
         }
         let copy = self.keep_history().await?;
         let name = self.group.name.as_str();
+        let rollouts = Path::from_iter(["rollouts", "groups", name]);
+        self.store.delete_below(&rollouts, |_| true).await?;
         let begun = self
             .chains
             .founding_path(&self.group.name, self.group.incarnation);

@@ -89,7 +89,7 @@ impl Divergence {
         if self.is_held {
             return Some(format!(
                 "{lost}, and the standby keeps its more complete copy at version {version}; export that copy, and \
-                 then repeat `orion db groups set-standby` with --discard"
+                 then repeat `orion group set-standby` with --discard"
             ));
         }
         let is_recent = now_ms().saturating_sub(self.at_ms) < NOTICE_MS;

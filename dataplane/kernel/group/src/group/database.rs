@@ -118,6 +118,10 @@ pub struct Database {
     pub(super) unclaimed: ArcSwapOption<entry::Unclaimed>,
     /// When a packed database left a base that may still exist, in Unix milliseconds. Otherwise 0.
     pub left_base_at_ms: AtomicU64,
+    /// When this node last closed it after a client had used it, in Unix milliseconds.
+    pub client_left_at_ms: AtomicU64,
+    /// Only maintenance has used it on this node lately, so its pages do not stay in the page cache.
+    pub is_out_of_use: AtomicBool,
 }
 
 /// The beginning of an epoch that followed another one.
@@ -170,6 +174,8 @@ impl Database {
             origins: Vec::new(),
             unclaimed: ArcSwapOption::empty(),
             left_base_at_ms: 0.into(),
+            client_left_at_ms: 0.into(),
+            is_out_of_use: false.into(),
         }
     }
 

@@ -152,7 +152,7 @@ impl Group {
                 Some("the durability `archive` needs the log archive, which this server has turned off")
             }
             Durability::Standby if !self.catalog.has_remote_standby() => Some(
-                "the durability `standby` needs a standby of the whole group in another object-store root; see `orion db groups set-standby`",
+                "the durability `standby` needs a standby of the whole group in another object-store root; see `orion group set-standby`",
             ),
             _ => None,
         }

@@ -580,7 +580,8 @@ impl Machine {
             database.left_base_at_ms.store(pack.at_ms, Ordering::Relaxed);
         }
         self.note_stored(&database);
-        let is_large = before.is_large();
+        let evicts = database.is_out_of_use.load(Ordering::Relaxed);
+        let is_large = before.is_large() || (evicts && !checkpoint.is_packed());
         let publish = move || {
             let next = before.materialized(
                 Arc::new(checkpoint),
@@ -590,6 +591,9 @@ impl Machine {
             self.catalog.mark(database.id, next.changed_since.is_some());
             self.pages
                 .keep_materialized(&before, &next, materialized.records_expired_ms);
+            if evicts {
+                self.pages.evict(&next);
+            }
             self.catalog.publish(&database, next);
             database.is_corrupt.store(false, Ordering::Relaxed);
             self.pages.forget_replaced(&before);

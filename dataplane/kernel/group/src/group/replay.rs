@@ -210,6 +210,8 @@ impl Database {
             origins,
             unclaimed: arc_swap::ArcSwapOption::empty(),
             left_base_at_ms: self.left_base_at_ms.load(Ordering::Relaxed).into(),
+            client_left_at_ms: 0.into(),
+            is_out_of_use: false.into(),
         }
     }
 

@@ -39,7 +39,7 @@ impl Database {
                 self.check_leads()?;
                 return refused(
                     "its durability is `standby`, and the standby is unreachable, is still copying it, or has a problem \
-                     that `orion db groups get` shows",
+                     that `orion group get` shows",
                 );
             }
         }

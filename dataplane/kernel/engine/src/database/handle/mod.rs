@@ -6,11 +6,13 @@ mod controls;
 mod durability;
 mod fence;
 mod freshness;
+mod maintenance;
 mod prepared;
 mod read;
 mod readers;
 mod replicas;
 mod restore;
+mod sandbox;
 mod standby;
 mod watchers;
 mod write;
@@ -47,6 +49,7 @@ use tokio_util::task::TaskTracker;
 pub(super) use readers::connect;
 pub use replicas::{PagePrefix, Pull, Revision, Transfer};
 pub use restore::Content;
+pub use sandbox::Sandbox;
 pub use watchers::ReadSet;
 pub(super) use write::deadline_passed;
 
@@ -68,6 +71,7 @@ pub struct Database {
     readers: Arc<Readers>,
     pub(super) sessions: IdleSessions,
     used: Mutex<Instant>,
+    users: maintenance::Users,
     pub(super) counters: Arc<Counters>,
     /// The virtual tables of the system views. Only `_orion` has them.
     tables: OnceLock<Arc<[Table]>>,
@@ -128,6 +132,7 @@ impl Database {
             read_lane: Lane::new(options.read_threads_max, options.waiting_max),
             sessions: IdleSessions::default(),
             used: Mutex::new(Instant::now()),
+            users: Default::default(),
             counters,
             tables: OnceLock::new(),
             standby: OnceLock::new(),
@@ -286,6 +291,7 @@ impl Database {
 
     /// Wraps a unit with what its request may see and use.
     pub(super) fn scoped(&self, work: Box<dyn Work>, options: &RequestOptions) -> Scoped {
+        self.note_user(options);
         let allowance = options.allowance.and_then(|asked| match asked {
             Allowance::Time(time) if time <= self.queue.statement_time() => None,
             Allowance::Time(time) => Some(Allowance::Time(time.min(self.statement_time_max()))),

@@ -150,7 +150,7 @@ impl Queue {
         }
     }
 
-    fn database_bytes_max(&self) -> u64 {
+    pub(in crate::database) fn database_bytes_max(&self) -> u64 {
         match self.database.limits.load().database_bytes {
             0 => self.options.database_bytes,
             bytes => bytes,

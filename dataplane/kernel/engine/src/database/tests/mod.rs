@@ -9,6 +9,7 @@ mod history;
 mod idempotency;
 mod inline;
 mod limits;
+mod maintenance;
 mod migrations;
 mod overrun;
 mod propose;

@@ -93,7 +93,7 @@ pub enum LifecycleError {
     NotDurable(String),
     /// The group's format level is too low for the feature.
     #[error(
-        "the group writes format level {level}, but {what} needs {needs}; the level is raised when all members support it, or by `orion db groups set-format-level`"
+        "the group writes format level {level}, but {what} needs {needs}; the level is raised when all members support it, or by `orion group set-format-level`"
     )]
     Format {
         /// The requested feature.
