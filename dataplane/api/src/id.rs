@@ -256,3 +256,8 @@ name! {
     /// A replication group.
     GroupName, "group", 30
 }
+
+name! {
+    /// The name of a rollout or a rehearsal.
+    RolloutName, "rollout", 128
+}

@@ -3,6 +3,7 @@
 //!
 //! The crate contains no server logic, so the operator, the CLI and tests can use it too.
 
+pub mod actions;
 pub mod admin;
 pub mod client;
 pub mod error;
@@ -22,7 +23,8 @@ mod value;
 
 pub use error::{Code, Kind};
 pub use id::{
-    DatabaseId, DatabaseName, Epoch, GroupName, InvalidName, InvalidNodeId, LogIndex, NodeId, Version,
+    DatabaseId, DatabaseName, Epoch, GroupName, InvalidName, InvalidNodeId, LogIndex, NodeId, RolloutName,
+    Version,
 };
 pub use moment::{InvalidMoment, Moment, parse_duration_ms};
 pub use public_key::{InvalidPublicKey, PublicKey};

@@ -36,6 +36,9 @@ pub struct StartRestore {
     /// Drops the new database this long after its creation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl_ms: Option<u64>,
+    /// Takes the schema, the history of its migrations and the procedures, but no rows.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub schema_only: bool,
 }
 
 /// Body of `PUT /databases/{name}/restores/{job}`. It gives a database, or one of its tables, another state.

@@ -16,9 +16,11 @@ mod metrics;
 mod moves;
 mod object;
 mod operations;
+mod overview;
 mod pairs;
 mod placement;
 mod placer;
+mod rollout;
 mod running_write;
 mod standby;
 mod token;
@@ -49,12 +51,20 @@ pub use moves::{
     RefusalReason, RepairOperation, StartMove,
 };
 pub use object::{AppliedObject, ObjectList, Outcome};
+pub use overview::{
+    DatabaseOrder, DatabaseSearch, FoundDatabase, GetStatus, SchemaGroup, SchemaId, SearchDatabases, Status,
+};
 pub use pairs::{FollowSource, NameStandby, Pairing, RemoteStandby, RemoveStandby, Successor};
 pub use placement::{
     CONCURRENT_MOVES_MAX, ChangePlacement, CreateGroup, DrainStatus, GroupPlacement, MemberSettings,
     PlacementMode, REGION_BYTES_MAX, Topology,
 };
 pub use placer::place;
+pub use rollout::{
+    ChangeRollout, DatabaseSelection, Finding, FindingGroup, FindingKind, GetRolloutReport, LongestLock,
+    ROLLOUT_FORMAT, Rollout, RolloutAction, RolloutCounts, RolloutEntry, RolloutList, RolloutOutcome,
+    RolloutPlan, RolloutReport, RolloutState, StartRollout, Wave,
+};
 pub use running_write::{RunningWrite, WriteActivity};
 pub use standby::{
     DEFAULT_MAX_STALENESS_MS, DeclareStandby, FAILOVER_MS_MIN, FailoverSettings, FollowedGroup, Promotion,

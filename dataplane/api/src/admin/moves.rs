@@ -117,7 +117,7 @@ impl MovePlan {
         if check.refusals.is_empty() && check.format_level.max(MOVE_FORMAT) < level {
             let message = format!(
                 "the database is at format level {level}, and group \"{target}\" is below that (upgrade all of \
-                 its members; with `upgrade.finalize: manual`, also run `orion db groups set-format-level`)"
+                 its members; with `upgrade.finalize: manual`, also run `orion group set-format-level`)"
             );
             self.refusals
                 .push(Refusal::new(RefusalReason::FormatPending, message));

@@ -329,6 +329,27 @@ macro_rules! admin_operations {
         -> Explanation by fleet.explanation(name, Some(request.pinned));
         200 "the explanation after the change", 404 "no such database"; [pub(super) fn put_pin]
 
+    /// List the rollouts and rehearsals of the server or the fleet.
+    list_rollouts: get "/rollouts" in "rollouts"
+        () -> RolloutList by rollouts.list_rollouts();
+        200 "the rollouts, the newest first"; [pub fn list_rollouts]
+
+    /// Show a rollout or a rehearsal, and its progress.
+    get_rollout: get "/rollouts/{name}" in "rollouts"
+        (name: &RolloutName) -> Rollout by rollouts.get_rollout(name);
+        200 "the rollout", 404 "no such rollout"; [pub fn get_rollout]
+
+    /// Pause, resume or cancel a rollout, or change its limits.
+    change_rollout: patch "/rollouts/{name}" in "rollouts"
+        (name: &RolloutName) + request: ChangeRollout, -> Rollout by rollouts.change_rollout(name, request);
+        200 "the rollout after the change", 404 "no such rollout", 409 "the rollout has ended";
+        [pub fn change_rollout]
+
+    /// Show what a rollout has done with each database, and the version that the database had before.
+    rollout_report: get "/rollouts/{name}/report" in "rollouts"
+        (name: &RolloutName) ? query: GetRolloutReport, -> RolloutReport by rollouts.rollout_report(name, query);
+        200 "one page of the report", 404 "no such rollout"; []
+
     /// List the standbys that this node's groups hold.
     all_standbys: get "/standbys" in "standbys"
         () -> StandbyList by placement.all_standbys();

@@ -3,6 +3,7 @@
 //! [`Client`] never retries. The caller decides whether a retry is safe, with the help of [`Error::kind`].
 //! HTTPS certificates are verified against the platform's roots and any that [`Trust`] adds.
 
+mod actions;
 mod admin;
 mod download;
 mod error;
@@ -13,6 +14,7 @@ mod in_process;
 mod operations;
 mod placement;
 mod relay;
+mod rollouts;
 mod sql;
 mod stream;
 mod tenants;

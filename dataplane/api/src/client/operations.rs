@@ -2,7 +2,7 @@
 
 use super::{Client, Error};
 use crate::admin::*;
-use crate::{DatabaseId, DatabaseName, GroupName, NodeId};
+use crate::{DatabaseId, DatabaseName, GroupName, NodeId, RolloutName};
 use http::{HeaderMap, Method};
 
 macro_rules! methods {

@@ -192,11 +192,15 @@ impl Client {
         name: &str,
         args: serde_json::Value,
     ) -> Result<serde_json::Value, Error> {
-        let name =
-            String::from_iter(url::form_urlencoded::byte_serialize(name.as_bytes())).replace('+', "%20");
-        let url = format!("{}{}/procedures/{name}", self.root, self.database);
         let body = serde_json::json!({"args": args});
-        self.json(Method::POST, url, HeaderMap::new(), Some(&body)).await
+        self.action(
+            Method::POST,
+            crate::actions::ActionKind::Procedures,
+            name,
+            "",
+            Some(&body),
+        )
+        .await
     }
 
     /// Begins a stream: a connection that lasts over several calls, for transactions.

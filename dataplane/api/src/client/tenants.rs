@@ -1,11 +1,35 @@
-//! Calls of the admin API for a database's tokens and usage.
+//! Calls of the admin API for tenants: their search, their tokens and their usage.
 
 use super::{Client, Error};
-use crate::DatabaseName;
-use crate::admin::{CreateToken, Database, GetUsage, Token, Usage};
+use crate::admin::{CreateToken, Database, DatabaseSearch, GetUsage, SearchDatabases, Status, Token, Usage};
+use crate::{DatabaseId, DatabaseName};
 use http::{HeaderMap, Method};
 
 impl Client {
+    /// Searches the databases of the server or the fleet.
+    pub async fn search_databases(&self, query: &SearchDatabases) -> Result<DatabaseSearch, Error> {
+        self.get(&query.path()).await
+    }
+
+    /// The database with this id, unless it was dropped or the token may not see it.
+    pub async fn database_with_id(&self, id: DatabaseId) -> Result<Option<Database>, Error> {
+        let query = SearchDatabases {
+            id: Some(id),
+            ..SearchDatabases::default()
+        };
+        Ok(self
+            .search_databases(&query)
+            .await?
+            .databases
+            .pop()
+            .map(|found| found.database))
+    }
+
+    /// The groups, moves and standbys of the server or the fleet.
+    pub async fn status(&self) -> Result<Status, Error> {
+        self.get("/status").await
+    }
+
     /// Has the server sign a token for a database. Without a name, the token is for all databases that this
     /// client may manage.
     pub async fn create_token(

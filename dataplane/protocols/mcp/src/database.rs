@@ -200,6 +200,7 @@ impl Database {
             version: at.and_then(Moment::version),
             copy: false,
             ttl_ms: Some(lifetime.as_millis() as u64),
+            schema_only: false,
         };
         loop {
             let job = self.0.restore(&request).await?;

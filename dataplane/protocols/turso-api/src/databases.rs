@@ -164,6 +164,7 @@ impl Call {
             version: None,
             copy: false,
             ttl_ms: None,
+            schema_only: false,
         };
         loop {
             // Each call waits briefly for the end of the job.

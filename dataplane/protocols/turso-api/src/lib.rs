@@ -83,7 +83,7 @@ async fn serve(client: Client, host: String, mut request: orion_web::Call) -> or
             "to revoke the tokens of a group, give its servers a new auth.signing_key_file; that revokes all that they have signed",
         )),
         ("POST" | "DELETE", ["groups", ..]) => Err(invalid(
-            "a group is a set of servers; manage it with `orion db groups` or a ReplicationGroup, and create databases in the group \"default\"",
+            "a group is a set of servers; manage it with `orion group` or a ReplicationGroup, and create databases in the group \"default\"",
         )),
         (method, _) => Err(HttpError::new(
             Code::NotFound,

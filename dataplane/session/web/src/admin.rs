@@ -7,14 +7,16 @@ use http::request::Parts;
 use http::{HeaderMap, Uri};
 use orion_api::admin::{
     AppliedObject, Arrival, ArrivalCheck, CancelOperation, ChangeDatabase, ChangeFormatLevel, ChangeLeader,
-    ChangeMembers, ChangePlacement, CreateDatabase, CreateGroup, CreateToken, Database, DatabaseChecksum,
-    DatabaseList, DeclareStandby, Erasure, Explanation, Fleet, FollowSource, GetHistory, GetUsage, Grant,
-    Group, GroupList, History, Import, Job, ListDatabases, MemberSettings, Metrics, MovePlan, NameStandby,
-    NodeList, ObjectList, Operation, OperationId, OperationList, Pairing, ProbeForwarding, Probed,
-    RepairOperation, RequestGrant, RestoreInPlace, Standby, StandbyList, StartImport, StartMove,
-    StartPromotion, StartRestore, Token, TransferRequest, Usage, WriteActivity,
+    ChangeMembers, ChangePlacement, ChangeRollout, CreateDatabase, CreateGroup, CreateToken, Database,
+    DatabaseChecksum, DatabaseList, DatabaseSearch, DeclareStandby, Erasure, Explanation, Fleet,
+    FollowSource, GetHistory, GetRolloutReport, GetStatus, GetUsage, Grant, Group, GroupList, History,
+    Import, Job, ListDatabases, MemberSettings, Metrics, MovePlan, NameStandby, NodeList, ObjectList,
+    Operation, OperationId, OperationList, Pairing, ProbeForwarding, Probed, RepairOperation, RequestGrant,
+    RestoreInPlace, Rollout, RolloutList, RolloutReport, SearchDatabases, Standby, StandbyList, StartImport,
+    StartMove, StartPromotion, StartRestore, StartRollout, Status, Token, TransferRequest, Usage,
+    WriteActivity,
 };
-use orion_api::{Code, DatabaseId, DatabaseName, GroupName, Moment, NodeId};
+use orion_api::{Code, DatabaseId, DatabaseName, GroupName, Moment, NodeId, RolloutName};
 use orion_session::auth::Provisioner;
 use serde_json::Value;
 
@@ -114,6 +116,42 @@ pub trait Admin: Send + Sync + 'static {
     fn fleet(&self) -> Option<&dyn FleetAdmin> {
         None
     }
+    /// The operations for rollouts. Without them, their routes return 404.
+    fn rollouts(&self) -> Option<&dyn RolloutAdmin> {
+        None
+    }
+    /// The search and the status. Without them, their routes return 404.
+    fn overview(&self) -> Option<&dyn OverviewAdmin> {
+        None
+    }
+}
+
+/// The server's side of the routes for rollouts and rehearsals.
+#[async_trait]
+pub trait RolloutAdmin: Send + Sync {
+    /// Starts a rollout, or returns the one that the same request has started.
+    async fn start_rollout(&self, name: RolloutName, request: StartRollout) -> Result<Rollout, Error>;
+    /// Returns the rollouts, the newest first.
+    async fn list_rollouts(&self) -> Result<RolloutList, Error>;
+    /// Returns one rollout.
+    async fn get_rollout(&self, name: RolloutName) -> Result<Rollout, Error>;
+    /// Changes a rollout's state or limits.
+    async fn change_rollout(&self, name: RolloutName, change: ChangeRollout) -> Result<Rollout, Error>;
+    /// Returns one page of a rollout's report.
+    async fn rollout_report(
+        &self,
+        name: RolloutName,
+        query: GetRolloutReport,
+    ) -> Result<RolloutReport, Error>;
+}
+
+/// The server's side of the routes that ask every server of a fleet. `headers` have the token to ask with.
+#[async_trait]
+pub trait OverviewAdmin: Send + Sync {
+    /// Searches the databases.
+    async fn search(&self, query: SearchDatabases, headers: &HeaderMap) -> Result<DatabaseSearch, Error>;
+    /// Returns the groups, moves and standbys.
+    async fn status(&self, query: GetStatus, headers: &HeaderMap) -> Result<Status, Error>;
 }
 
 /// The server's side of the fleet's routes.

@@ -210,6 +210,7 @@ fn request_for(database: &Database, new: CreateDatabase, origin: &Origin) -> Res
         version: version_for(database, origin, time, version)?,
         copy: database.spec.source.as_ref().is_some_and(|source| source.copy),
         ttl_ms: None,
+        schema_only: false,
     })
 }
 

@@ -12,7 +12,9 @@ use crate::auth::{Grant, Provisioner};
 use axum::body::Body;
 use http::Method;
 use http::request::Parts;
-use orion_api::admin::{ChangeDatabase, CreateDatabase, ListDatabases, ROOT, RestoreSource, StartRestore};
+use orion_api::admin::{
+    ChangeDatabase, CreateDatabase, ListDatabases, ROOT, RestoreSource, SearchDatabases, StartRestore,
+};
 use orion_api::{Code, DatabaseName};
 use orion_engine::database::Access;
 use orion_session::Templates;
@@ -46,7 +48,13 @@ impl Limited<'_> {
         let scope = Scope(provisioner);
         match (parts.method.as_str(), &segments[..]) {
             ("GET", ["databases"]) => {
-                let query = scope.narrow(query(&parts.uri)?)?;
+                let mut query: ListDatabases = query(&parts.uri)?;
+                scope.narrow(&mut query.prefix)?;
+                parts.uri = format!("{ROOT}{}", query.path()).parse().map_err(invalid)?;
+            }
+            ("GET", ["search"]) => {
+                let mut query: SearchDatabases = query(&parts.uri)?;
+                scope.narrow(&mut query.prefix)?;
                 parts.uri = format!("{ROOT}{}", query.path()).parse().map_err(invalid)?;
             }
             ("POST", ["databases"]) => {
@@ -115,14 +123,14 @@ impl Scope<'_> {
         }
     }
 
-    fn narrow(&self, mut query: ListDatabases) -> Result<ListDatabases, Error> {
-        let asked = query.prefix.get_or_insert_default();
+    fn narrow(&self, prefix: &mut Option<String>) -> Result<(), Error> {
+        let asked = prefix.get_or_insert_default();
         if self.0.prefix.starts_with(&*asked) {
             asked.clone_from(&self.0.prefix);
         } else if !asked.starts_with(&self.0.prefix) {
             return Err(self.outside(asked));
         }
-        Ok(query)
+        Ok(())
     }
 
     fn outside(&self, name: &str) -> Error {

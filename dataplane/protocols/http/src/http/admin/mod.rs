@@ -32,7 +32,8 @@ pub use special::transfer_router;
 
 pub(super) use orion_web::admin::BODY_BYTES_MAX;
 pub use orion_web::admin::{
-    Admin, Copy, Created, Error, FleetAdmin, HistoryAdmin, ImportAdmin, Locator, PlacementAdmin, TenantAdmin,
+    Admin, Copy, Created, Error, FleetAdmin, HistoryAdmin, ImportAdmin, Locator, OverviewAdmin,
+    PlacementAdmin, RolloutAdmin, TenantAdmin,
 };
 
 type Server = State<Arc<dyn Admin>>;

@@ -144,6 +144,7 @@ async fn fork(
         version: None,
         copy: false,
         ttl_ms: None,
+        schema_only: false,
     };
     loop {
         // Each call waits briefly for the end of the job.

@@ -22,6 +22,7 @@ pub(super) const CHECKED_IN: &str = include_str!("../../../../../api/openapi.jso
         (name = "databases", description = "SQLite databases"),
         (name = "tokens", description = "Tokens that the server signs"),
         (name = "history", description = "Restores, branches, verifications and rebuilds"),
+        (name = "rollouts", description = "Migrations of many databases, and their rehearsals"),
         (name = "groups", description = "Raft groups: sets of nodes that replicate databases"),
         (name = "placement", description = "Moves of databases between groups"),
         (name = "fleet", description = "Groups that serve each other's databases, and place them by themselves"),

@@ -1,7 +1,10 @@
 //! The routes, handlers and documentation for the rows of the table of admin operations.
 
 use super::reply::{self, Json, invalid};
-use super::{Admin, Error, FleetAdmin, HistoryAdmin, ImportAdmin, PlacementAdmin, Server, TenantAdmin};
+use super::{
+    Admin, Error, FleetAdmin, HistoryAdmin, ImportAdmin, OverviewAdmin, PlacementAdmin, RolloutAdmin, Server,
+    TenantAdmin,
+};
 use crate::http::path::Names;
 use axum::Router;
 use axum::extract::{Request, State};
@@ -86,6 +89,14 @@ pub(super) fn tenants(admin: &dyn Admin) -> Result<&dyn TenantAdmin, Error> {
     admin
         .tenants()
         .ok_or_else(|| does_not("support templates, tokens and usage"))
+}
+
+pub(super) fn rollouts(admin: &dyn Admin) -> Result<&dyn RolloutAdmin, Error> {
+    admin.rollouts().ok_or_else(|| does_not("support rollouts"))
+}
+
+pub(super) fn overview(admin: &dyn Admin) -> Result<&dyn OverviewAdmin, Error> {
+    admin.overview().ok_or_else(|| does_not("support searches"))
 }
 
 fn does_not(what: &str) -> Error {

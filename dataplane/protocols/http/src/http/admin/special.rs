@@ -1,7 +1,7 @@
 //! The admin operations that do not fit the table of operations: they carry files, manifests or tokens, or have
 //! other successful statuses than 200.
 
-use super::operations::{imports, placement, tenants};
+use super::operations::{imports, overview, placement, rollouts, tenants};
 use super::reply::{Json, body, body_within, bytes, invalid, optional_body, query};
 use super::{Admin, BODY_BYTES_MAX, Created, Error, Server, parse_name};
 use crate::http::headers::bearer;
@@ -13,9 +13,9 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{delete, get, post, put};
 use http::{HeaderMap, StatusCode, Uri, header};
 use orion_api::admin::{
-    AppliedObject, CreateDatabase, CreateToken, Database, Erasure, IDEMPOTENCY_KEY_BYTES_MAX,
-    IMPORT_PART_BYTES, Import, ImportPart, ObjectList, Outcome, Precondition, ROOT, StartImport, Token,
-    TransferRequest,
+    AppliedObject, CreateDatabase, CreateToken, Database, DatabaseSearch, Erasure, GetStatus,
+    IDEMPOTENCY_KEY_BYTES_MAX, IMPORT_PART_BYTES, Import, ImportPart, ObjectList, Outcome, Precondition,
+    ROOT, Rollout, SearchDatabases, StartImport, StartRollout, Status, Token, TransferRequest,
 };
 use orion_api::error::ErrorBody;
 use orion_api::{Code, DatabaseId, DatabaseName, GroupName, Moment};
@@ -24,6 +24,9 @@ use std::sync::Arc;
 
 /// Kubernetes' limit on a ConfigMap, which can hold migrations.
 const CONFIG_MAP_BYTES_MAX: u64 = 1 << 20;
+
+/// LIMIT: the files of a rollout, which every leader keeps in memory.
+const ROLLOUT_BYTES_MAX: u64 = 16 << 20;
 
 #[derive(utoipa::OpenApi)]
 #[openapi(paths(
@@ -41,6 +44,9 @@ const CONFIG_MAP_BYTES_MAX: u64 = 1 << 20;
     start_import,
     put_import_part,
     revoke_grant,
+    start_rollout,
+    search,
+    status,
     transfer
 ))]
 pub(super) struct Document;
@@ -54,6 +60,9 @@ pub(super) fn routes() -> Router<Arc<dyn Admin>> {
         .route("/databases/{name}/first-use", post(create_by_rule))
         .route("/databases/{name}/grants/{group}", delete(revoke_grant))
         .route("/databases/{name}/tokens", post(create_token))
+        .route("/rollouts/{name}", put(start_rollout))
+        .route("/search", get(search))
+        .route("/status", get(status))
         .route("/tokens", post(create_broad_token))
         .route("/imports", post(start_import))
         .route("/groups/{name}/imports/{id}/parts", put(put_import_part))
@@ -300,6 +309,45 @@ async fn put_import_part(
     let ((group, id), ImportPart { offset }) = (ids(path)?, query(&uri)?);
     let part = bytes(&headers, sent, IMPORT_PART_BYTES).await?;
     Ok(Json(imports(&*admin)?.put_part(group, id, offset, part).await?))
+}
+
+/// Start a rollout of migrations over many databases, or a rehearsal of one, under a name of your choice. It
+/// runs in the server. The request may have 16 MiB.
+#[utoipa::path(put, path = "/_orion/v1/rollouts/{name}", tag = "rollouts", params(("name" = String, Path)), request_body = StartRollout, responses(
+    (status = 200, body = Rollout, description = "the rollout, even if it was already started"),
+    (status = 400, body = ErrorBody, description = "the files or the plan are invalid"),
+    (status = 409, body = ErrorBody, description = "another rollout has the name, or the group's format level is too old"),
+    (status = 429, body = ErrorBody, description = "too many rollouts have not ended")
+))]
+async fn start_rollout(
+    State(admin): Server,
+    NamePath(name): NamePath,
+    headers: HeaderMap,
+    sent: Body,
+) -> Result<Json<Rollout>, Error> {
+    let request = body_within(&headers, sent, ROLLOUT_BYTES_MAX).await?;
+    Ok(Json(
+        rollouts(&*admin)?
+            .start_rollout(name.parse().map_err(invalid)?, request)
+            .await?,
+    ))
+}
+
+/// Search the databases of the server or the fleet, and show their usage and their schemas.
+#[utoipa::path(get, path = "/_orion/v1/search", tag = "databases", params(SearchDatabases), responses(
+    (status = 200, body = DatabaseSearch, description = "the matching databases"),
+    (status = 400, body = ErrorBody, description = "a parameter is invalid")
+))]
+async fn search(State(admin): Server, uri: Uri, headers: HeaderMap) -> Result<Json<DatabaseSearch>, Error> {
+    Ok(Json(overview(&*admin)?.search(query(&uri)?, &headers).await?))
+}
+
+/// Show the groups, moves and standbys of the server or the whole fleet.
+#[utoipa::path(get, path = "/_orion/v1/status", tag = "fleet", params(GetStatus), responses(
+    (status = 200, body = Status, description = "the status")
+))]
+async fn status(State(admin): Server, uri: Uri, headers: HeaderMap) -> Result<Json<Status>, Error> {
+    Ok(Json(overview(&*admin)?.status(query(&uri)?, &headers).await?))
 }
 
 /// Revoke a grant. Its token stops working at once.
