@@ -153,7 +153,7 @@ impl<'a> Tokens<'a> {
         }
     }
 
-    fn identifier(&mut self) -> String {
+    pub(crate) fn identifier(&mut self) -> String {
         let token = self.0.next().unwrap_or_default().to_ascii_lowercase();
         for (open, close) in [("\"", "\""), ("'", "'"), ("`", "`"), ("[", "]")] {
             if let Some(inner) = token.strip_prefix(open).and_then(|rest| rest.strip_suffix(close)) {

@@ -70,6 +70,9 @@ pub enum Error {
     /// The history could not be read.
     #[error("cannot read the migration history: {0}")]
     History(client::Error),
+    /// The schema, or the counts of a rehearsal, could not be read.
+    #[error("cannot read the database's tables: {0}")]
+    Tables(client::Error),
     /// The history has a row that no runner wrote.
     #[error("the table _orion_migrations has a row in an unknown format")]
     Malformed,
@@ -79,7 +82,7 @@ impl Error {
     /// The error of the request, if the cause does not lie in the files.
     pub fn request(&self) -> Option<&client::Error> {
         match self {
-            Error::Transaction { error, .. } | Error::History(error) => Some(error),
+            Error::Transaction { error, .. } | Error::History(error) | Error::Tables(error) => Some(error),
             _ => None,
         }
     }
@@ -125,6 +128,9 @@ pub enum FileError {
     /// A file has an unsupported encoding.
     #[error("{file}: {error}")]
     Encoding { file: FileName, error: TextError },
+    /// A request has a binary file that cannot be decoded.
+    #[error("{0} is not valid base64")]
+    Base64(FileName),
     /// A file lies below a feature's folder.
     #[error("{0} is nested too deeply; migrations belong in the top folder or in one subfolder per feature")]
     Nested(FileName),

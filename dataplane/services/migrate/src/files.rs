@@ -1,6 +1,9 @@
 //! [`Files`] are the raw contents of a folder or a ConfigMap.
 
-use crate::{FileError, FileName};
+use crate::layout::Layout;
+use crate::{FileError, FileName, Migrations};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use orion_api::admin::{RolloutPlan, StartRollout};
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -18,18 +21,58 @@ const METADATA: [&str; 5] = [
 
 /// The files by name. Of a folder, only SQL and metadata files have their contents.
 #[derive(Debug, Default)]
-pub(crate) struct Files(BTreeMap<FileName, Vec<u8>>);
+pub struct Files(BTreeMap<FileName, Vec<u8>>);
 
 impl Files {
-    pub(crate) fn from_folder(folder: &Path) -> Result<Files, FileError> {
+    /// Reads a folder and its subfolders.
+    pub fn from_folder(folder: &Path) -> Result<Files, FileError> {
         let mut files = Files::default();
         files.read_folder(folder, "")?;
         Ok(files)
     }
 
-    pub(crate) fn from_keys(entries: impl IntoIterator<Item = (String, Vec<u8>)>) -> Files {
+    /// Takes the entries of a ConfigMap. The key `billing--1.sql` stands for the file `billing/1.sql`.
+    pub fn from_keys(entries: impl IntoIterator<Item = (String, Vec<u8>)>) -> Files {
         let file = |(key, bytes): (String, _)| (FileName(key.replacen(KEY_SEPARATOR, "/", 1)), bytes);
         Files(entries.into_iter().map(file).collect())
+    }
+
+    /// Takes the files of a request.
+    pub fn from_request(request: &StartRollout) -> Result<Files, FileError> {
+        let mut files = Files::default();
+        for (name, text) in &request.files {
+            files.0.insert(FileName(name.clone()), text.clone().into_bytes());
+        }
+        for (name, base64) in &request.binary_files {
+            let name = FileName(name.clone());
+            let bytes = BASE64_STANDARD
+                .decode(base64)
+                .map_err(|_| FileError::Base64(name.clone()))?;
+            files.0.insert(name, bytes);
+        }
+        Ok(files)
+    }
+
+    /// The request that rolls these files out.
+    pub fn into_request(self, plan: RolloutPlan) -> StartRollout {
+        let mut request = StartRollout {
+            plan,
+            ..StartRollout::default()
+        };
+        for (FileName(name), bytes) in self.0 {
+            match String::from_utf8(bytes) {
+                Ok(text) => request.files.insert(name, text),
+                Err(error) => request
+                    .binary_files
+                    .insert(name, BASE64_STANDARD.encode(error.as_bytes())),
+            };
+        }
+        request
+    }
+
+    /// Parses the files.
+    pub fn migrations(&self) -> Result<Migrations, FileError> {
+        Layout::of(self).migrations()
     }
 
     /// Follows symbolic links and skips hidden entries, as a mounted ConfigMap needs.

@@ -8,6 +8,8 @@
 //! Each subfolder is a [`Feature`] that owns the tables it creates. The runner checks a file against the
 //! owners before it sends the file.
 //!
+//! [`rehearse`] also reports what the files destroy, and an [`Outline`] compares schemas.
+//!
 //! The folder may have the layout of another tool. Where its meaning is in doubt, the result is a
 //! [`Refusal`], which counts only for a database that has yet to run the file.
 
@@ -24,6 +26,8 @@ mod marker;
 mod migration;
 mod migrations;
 mod name;
+mod outline;
+mod rehearsal;
 mod runner;
 mod schema;
 mod sections;
@@ -34,6 +38,9 @@ mod undo;
 
 pub use error::{Error, FileError, Refusal};
 pub use executor::Executor;
+pub use files::Files;
 pub use migrations::Migrations;
 pub use name::{Feature, FileName};
+pub use outline::{Change, Difference, Outline};
+pub use rehearsal::{Rehearsal, rehearse};
 pub use runner::{Runner, is_transient};

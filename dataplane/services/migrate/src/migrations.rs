@@ -1,7 +1,6 @@
 //! [`Migrations`] are the parsed files of a folder or a ConfigMap.
 
 use crate::files::Files;
-use crate::layout::Layout;
 use crate::migration::{Migration, Role, sha256};
 use crate::{FileError, FileName, Refusal};
 use std::collections::HashSet;
@@ -20,12 +19,12 @@ pub struct Migrations {
 impl Migrations {
     /// Reads the `.sql` files of a folder and of its subfolders.
     pub fn from_folder(folder: &Path) -> Result<Migrations, FileError> {
-        Layout::of(&Files::from_folder(folder)?).migrations()
+        Files::from_folder(folder)?.migrations()
     }
 
     /// Reads the entries of a ConfigMap. The key `billing--1.sql` stands for the file `billing/1.sql`.
     pub fn from_keys(entries: impl IntoIterator<Item = (String, Vec<u8>)>) -> Result<Migrations, FileError> {
-        Layout::of(&Files::from_keys(entries)).migrations()
+        Files::from_keys(entries).migrations()
     }
 
     /// The names of the files, in order.
