@@ -2,16 +2,20 @@
 //!
 //! - `admin` implements the routes of [`orion_web::admin`] on a node, and `limits` checks their limits.
 //! - `jobs` runs the requests that take long: `imports`, and the restores and repairs of `history`.
+//! - `rollouts` migrates many databases, and `schemas` knows their schemas. Both run SQL through `executors`.
 //! - `expiry` drops databases at the end of their time to live.
 //! - `manifests` stores objects in a group's catalog, and reconciles them with the operator's planner.
 
 mod admin;
+mod executors;
 mod expiry;
 mod history;
 mod imports;
 mod jobs;
 mod limits;
 mod manifests;
+mod rollouts;
+mod schemas;
 
 pub use manifests::check_is_for_here;
 
@@ -23,6 +27,8 @@ use orion_engine::node::Node;
 use orion_placement::Placement;
 use orion_session::Sessions;
 use orion_web::admin::Admin;
+use prometheus_client::registry::Registry;
+use rollouts::Rollouts;
 use std::sync::Arc;
 use url::Url;
 
@@ -44,7 +50,7 @@ pub struct Control {
 
 impl Control {
     /// Starts to reconcile the manifests of each group, and returns the admin API.
-    pub fn start(self, tasks: &Tasks) -> Arc<dyn Admin> {
+    pub fn start(self, tasks: &Tasks, registry: &mut Registry) -> Arc<dyn Admin> {
         let Control {
             node,
             sessions,
@@ -53,13 +59,23 @@ impl Control {
             ..
         } = self;
         let manifests = Arc::new(Manifests::new(Arc::clone(&node), Arc::clone(&placement)));
+        let metrics = rollouts::Metrics::register(registry);
+        let rollouts = Arc::new(Rollouts::new(
+            Arc::clone(&node),
+            Arc::clone(&sessions),
+            Arc::clone(&placement),
+            metrics,
+        ));
         let admin: Arc<dyn Admin> = Arc::new(NodeAdmin::new(
             Arc::clone(&node),
             url.clone(),
             Arc::clone(&manifests),
             Arc::clone(&sessions),
             Arc::clone(&placement),
+            Arc::clone(&rollouts),
         ));
+        let driven = Arc::clone(&rollouts);
+        tasks.spawn(node.while_leading(move |group| Box::pin(Arc::clone(&driven).lead(group))));
         let (databases, stop) = (Arc::clone(&node.databases), tasks.stop_token());
         let (of_node, by) = (Arc::clone(&node), Arc::clone(&admin));
         tasks.spawn(node.while_leading(move |group| {
@@ -68,6 +84,7 @@ impl Control {
         tasks.spawn(orion_session::usage::keep_collecting(Arc::clone(&node)));
         let reconciler = Arc::new(Reconciler {
             manifests,
+            rollouts,
             admin: Arc::clone(&admin),
             placement,
             url: if self.is_url_stable { url } else { String::new() },

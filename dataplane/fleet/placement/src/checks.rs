@@ -107,7 +107,7 @@ impl Placement {
             }
             (None, None) => {
                 let message = format!(
-                    "this server has no group \"{target}\" (create it with `orion db groups create {target}`, \
+                    "this server has no group \"{target}\" (create it with `orion group create {target}`, \
                      or pass --target-url if it runs on other servers)"
                 );
                 refusals.push(Refusal::new(NoSuchGroup, message));
@@ -184,7 +184,7 @@ impl Placement {
                 OtherRoot,
                 format!(
                     "both groups are named \"{name}\"; create a group with another name at the target, with \
-                     `orion db groups create`"
+                     `orion group create`"
                 ),
             )),
             _ => {
@@ -320,7 +320,7 @@ fn check_format(group: &Group) -> Option<Refusal> {
     (level < MOVE_FORMAT).then(|| {
         let message = format!(
             "group \"{name}\" writes format level {level} and moves need {MOVE_FORMAT} (upgrade all of its \
-             members; with `upgrade.finalize: manual`, also run `orion db groups set-format-level`)"
+             members; with `upgrade.finalize: manual`, also run `orion group set-format-level`)"
         );
         Refusal::new(FormatPending, message)
     })

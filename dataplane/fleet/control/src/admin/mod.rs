@@ -1,5 +1,6 @@
 //! [`NodeAdmin`] implements the admin API for the databases, groups and members of one node.
 
+mod overview;
 mod placement;
 mod tenants;
 
@@ -7,6 +8,8 @@ use super::history::Histories;
 use super::imports::Imports;
 use super::limits;
 use super::manifests::Manifests;
+use super::rollouts::Rollouts;
+use super::schemas::Schemas;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -33,7 +36,8 @@ use orion_session::Sessions;
 use orion_session::auth::PublicKey;
 use orion_storage::store::{Area, Operation};
 use orion_web::admin::{
-    Admin, Copy, Created, Error, FleetAdmin, HistoryAdmin, ImportAdmin, PlacementAdmin, TenantAdmin,
+    Admin, Copy, Created, Error, FleetAdmin, HistoryAdmin, ImportAdmin, OverviewAdmin, PlacementAdmin,
+    RolloutAdmin, TenantAdmin,
 };
 use serde_json::Value;
 use std::io;
@@ -73,6 +77,8 @@ pub(super) struct NodeAdmin {
     manifests: Arc<Manifests>,
     sessions: Arc<Sessions>,
     placement: Arc<Placement>,
+    rollouts: Arc<Rollouts>,
+    schemas: Arc<Schemas>,
 }
 
 impl NodeAdmin {
@@ -82,8 +88,11 @@ impl NodeAdmin {
         manifests: Arc<Manifests>,
         sessions: Arc<Sessions>,
         placement: Arc<Placement>,
+        rollouts: Arc<Rollouts>,
     ) -> NodeAdmin {
         NodeAdmin {
+            schemas: Schemas::new(Arc::clone(&node), Arc::clone(&sessions)),
+            rollouts,
             imports: Imports::new(Arc::clone(&node)),
             histories: Histories::new(&node, Arc::clone(&placement)),
             node,
@@ -843,6 +852,14 @@ impl Admin for NodeAdmin {
 
     fn fleet(&self) -> Option<&dyn FleetAdmin> {
         Some(&*self.placement)
+    }
+
+    fn rollouts(&self) -> Option<&dyn RolloutAdmin> {
+        Some(&*self.rollouts)
+    }
+
+    fn overview(&self) -> Option<&dyn OverviewAdmin> {
+        Some(self)
     }
 }
 

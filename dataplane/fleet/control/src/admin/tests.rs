@@ -40,12 +40,19 @@ async fn start_with(options: Options) -> (Arc<Node>, Arc<NodeAdmin>) {
         default_database: None,
         has_warned_of_default: Default::default(),
     });
+    let rollouts = Rollouts::new(
+        Arc::clone(&node),
+        Arc::clone(&sessions),
+        Arc::clone(&placement),
+        Default::default(),
+    );
     let admin = NodeAdmin::new(
         Arc::clone(&node),
         "http://here".into(),
         manifests,
         sessions,
         placement,
+        Arc::new(rollouts),
     );
     (node, Arc::new(admin))
 }

@@ -5,6 +5,7 @@
 mod in_place;
 mod repair;
 mod restore;
+mod schema_only;
 mod source;
 mod template;
 

@@ -44,6 +44,12 @@ impl Histories {
                 "a restore has a source, and so no template",
             ));
         }
+        if request.schema_only && matches!(request.source, RestoreSource::Dropped(_)) {
+            return Err(Error::new(
+                Code::InvalidRequest,
+                "an undrop brings back all rows; omit schema_only",
+            ));
+        }
         let job = format!("restore/{name}/{key}");
         if let Some(job) = self.jobs.poll(&job).await {
             return Ok(job);
@@ -155,6 +161,10 @@ impl Histories {
             let located = self.locate(source, asked, group).await?;
             match request.copy {
                 _ if purpose == Purpose::Tenant => self.load_template(running, &located, id).await,
+                _ if request.schema_only => {
+                    self.load_schema(running, &located, id, hosted.group.catalog.format_level())
+                        .await
+                }
                 true => self.copy(running, &located).await,
                 false => self.share_or_copy(running, &located, id).await,
             }
@@ -192,7 +202,13 @@ impl Histories {
             let own = own.with_alarm(alarm).with_prepared(None);
             let now_ms = self.node.store().clock().latest_ms();
             let own = own.with_expiry(request.ttl_ms.map(|ttl_ms| now_ms.saturating_add(ttl_ms)));
-            policy = Some(undropped.map_or(own.with_parent(source.id), |_| own));
+            // A reset to the parent would bring its rows.
+            let has_parent = undropped.is_none() && !request.schema_only;
+            policy = Some(if has_parent {
+                own.with_parent(source.id)
+            } else {
+                own
+            });
         }
         if request.database.group.is_some() {
             policy = orion_placement::pinned_at_creation(hosted, policy);

@@ -61,7 +61,7 @@ pub(super) struct Loaded {
     pub(super) content: Content,
     pub(super) version: Version,
     /// The directory of a file.
-    _scratch: Option<Scratch>,
+    pub(super) _scratch: Option<Scratch>,
 }
 
 impl Located<'_> {

@@ -87,6 +87,7 @@ impl Histories {
             version: template.version,
             copy: false,
             ttl_ms: None,
+            schema_only: false,
         };
         self.check_new(hosted, &request).await?;
         let turn = self.templates.acquire().await;

@@ -83,7 +83,7 @@ pub(super) fn status(object: &ReplicationGroup, observed: Observed<'_>, now: &st
             Status::False,
             reason::NOT_SUPPORTED,
             format!(
-                "{}; without Kubernetes, start or stop the servers yourself and use `orion db groups`",
+                "{}; without Kubernetes, start or stop the servers yourself and use `orion group`",
                 differences.join(", ")
             ),
         ),

@@ -20,6 +20,7 @@ mod placement;
 mod promotions;
 mod reconcile;
 mod restores;
+mod rollouts;
 mod scripts;
 mod sql_tasks;
 mod standbys;
@@ -54,6 +55,9 @@ const DATABASES: &str = "databases";
 
 /// Kind of moves, in the plural.
 const MOVES: &str = "placementmoves";
+
+/// Kind of rollouts, in the plural.
+const ROLLOUTS: &str = "migrationrollouts";
 
 /// Kind of ConfigMaps, in the plural.
 const CONFIG_MAPS: &str = "configmaps";
@@ -359,7 +363,7 @@ impl Manifests {
                     Err(_) => self.placement.group_for(&name, region)?,
                 })
             }
-            None if kind.plural == CONFIG_MAPS => hosted.first().cloned(),
+            None if [CONFIG_MAPS, ROLLOUTS].contains(&kind.plural.as_str()) => hosted.first().cloned(),
             None => hosted
                 .iter()
                 .find(|hosted| hosted.group.name.as_str() == manifest.group())
@@ -379,7 +383,7 @@ impl Manifests {
         self.check_is_here(None, manifest.group()).await?;
         let names: Vec<&str> = hosted.iter().map(|hosted| hosted.group.name.as_str()).collect();
         Err(invalid(format!(
-            "there is no group {:?}; create it with `orion db groups create`, or name one of: {}",
+            "there is no group {:?}; create it with `orion group create`, or name one of: {}",
             manifest.group(),
             names.join(", ")
         )))
@@ -404,7 +408,8 @@ impl Manifests {
                 self.admission.get_or_init(|| made)
             }
         };
-        let is_kept = |kind: &&Kind| [GROUPS, DATABASES, MOVES, CONFIG_MAPS].contains(&kind.plural.as_str());
+        let is_kept =
+            |kind: &&Kind| [GROUPS, DATABASES, MOVES, ROLLOUTS, CONFIG_MAPS].contains(&kind.plural.as_str());
         admission.kind(name).filter(is_kept).ok_or_else(|| {
             if admission.kind(name).is_some_and(|kind| kind.name == "Fleet") {
                 let message = "a Fleet starts servers, so it needs the Kubernetes operator; without it, give each \
@@ -412,7 +417,7 @@ impl Manifests {
                 return Error::new(Code::InvalidRequest, message);
             }
             let message = format!(
-                "unknown kind {name:?}; the kinds are {GROUPS}, {DATABASES}, {MOVES} and {CONFIG_MAPS}"
+                "unknown kind {name:?}; the kinds are {GROUPS}, {DATABASES}, {MOVES}, {ROLLOUTS} and {CONFIG_MAPS}"
             );
             Error::new(Code::NotFound, message)
         })

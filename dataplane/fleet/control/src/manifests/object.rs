@@ -237,7 +237,7 @@ pub(super) fn may_change_at_the_end(before: &Value, after: &Value) -> bool {
 }
 
 /// Replaces the object's finalizers.
-pub(super) fn with_finalizers(mut object: Value, finalizers: &[String]) -> Value {
+fn with_finalizers(mut object: Value, finalizers: &[String]) -> Value {
     if let Some(metadata) = object["metadata"].as_object_mut() {
         match finalizers.is_empty() {
             true => drop(metadata.remove("finalizers")),
@@ -245,4 +245,12 @@ pub(super) fn with_finalizers(mut object: Value, finalizers: &[String]) -> Value
         }
     }
     object
+}
+
+/// Removes Orion's finalizer. Returns None if nothing keeps a deleted object any more.
+pub(super) fn without_finalizer(object: Value) -> Option<Value> {
+    let mut wanted = finalizers(&object);
+    wanted.retain(|finalizer| finalizer != FINALIZER);
+    let is_over = wanted.is_empty() && is_deleting(&object);
+    (!is_over).then(|| with_finalizers(object, &wanted))
 }

@@ -3,9 +3,10 @@
 //! Each reconcile observes the state, plans, acts and writes the status. Every action is idempotent, so the
 //! next leader can start an interrupted reconcile again.
 
-use super::object::{finalizers, is_deleting, with_finalizer, with_finalizers};
+use super::object::{is_deleting, with_finalizer, without_finalizer};
 use super::{
-    CONFIG_MAPS, DATABASES, GROUPS, MOVES, Manifests, Scripts, broken, group_status, is_frozen, title, value,
+    CONFIG_MAPS, DATABASES, GROUPS, MOVES, Manifests, ROLLOUTS, Scripts, broken, group_status, is_frozen,
+    title, value,
 };
 use orion_api::admin::{Database as Made, DatabaseState, MOVE_FORMAT};
 use orion_api::{Code, DatabaseName, Kind, NodeId};
@@ -19,9 +20,9 @@ use orion_engine::node::Hosted;
 use orion_group::group::{Object, ObjectKey};
 use orion_placement::Placement;
 use orion_plan::{
-    DatabaseAction, DatabaseObserved, DatabasePlan, FINALIZER, GroupSeen, RestoreSeen, Rotation, Seen,
-    Surroundings, awaits_sql, is_adopted, is_made_for, name_in_group, note_limits, now, plan_database,
-    plan_settings, recorded_id, shortened, wants_move,
+    DatabaseAction, DatabaseObserved, DatabasePlan, GroupSeen, RestoreSeen, Rotation, Seen, Surroundings,
+    awaits_sql, is_adopted, is_made_for, name_in_group, note_limits, now, plan_database, plan_settings,
+    recorded_id, shortened, wants_move,
 };
 use orion_web::admin::{Admin, Created, Error};
 use serde_json::Value;
@@ -74,6 +75,7 @@ pub(crate) struct Reconciler {
     /// The base URL for clients. Empty if it differs from node to node.
     pub(crate) url: String,
     pub(crate) scripts: Arc<Scripts>,
+    pub(crate) rollouts: Arc<crate::rollouts::Rollouts>,
     pub(crate) sessions: Arc<orion_session::Sessions>,
 }
 
@@ -226,6 +228,7 @@ impl Reconciler {
             DATABASES => self.database(hosted, &object).await,
             GROUPS => self.group(hosted, &object, reached).await,
             MOVES => self.placement_move(hosted, &object).await,
+            ROLLOUTS => self.migration_rollout(hosted, &object).await,
             _ => Ok(Next::Settled),
         }
     }
@@ -339,12 +342,10 @@ impl Reconciler {
                             .map(|()| Next::Settled);
                     }
                     DatabaseAction::RemoveFinalizer => {
-                        let mut wanted = finalizers(&old);
-                        wanted.retain(|finalizer| finalizer != FINALIZER);
-                        let is_over = wanted.is_empty() && is_deleting(&old);
-                        let new = with_finalizers(old, &wanted);
-                        let new = (!is_over).then_some(&new);
-                        return self.write(hosted, object, new).await.map(|()| Next::Settled);
+                        return self
+                            .write(hosted, object, without_finalizer(old).as_ref())
+                            .await
+                            .map(|()| Next::Settled);
                     }
                     other => {
                         if let Err(error) = self.carry_out(hosted, object, &mut observed, other).await {
@@ -632,9 +633,12 @@ pub(super) fn read<T: serde::de::DeserializeOwned>(object: &Value) -> Result<T, 
     serde_json::from_value(object.clone()).map_err(broken)
 }
 
-/// The Databases that may have `spec.migrations`. Searching the JSON is cheaper than parsing it.
+/// The objects that may have `spec.migrations`. Searching the JSON is cheaper than parsing it.
 fn with_migrations(hosted: &Hosted) -> impl Iterator<Item = ObjectKey> {
-    let all = hosted.group.catalog.objects.of_kind(DATABASES).into_iter();
+    let all = [DATABASES, ROLLOUTS]
+        .map(|kind| hosted.group.catalog.objects.of_kind(kind))
+        .into_iter()
+        .flatten();
     all.filter(|object| memchr::memmem::find(&object.json, b"\"migrations\"").is_some())
         .map(|object| object.key.clone())
 }

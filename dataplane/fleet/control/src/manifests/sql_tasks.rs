@@ -3,12 +3,11 @@
 //! A task runs in the background, so that the reconciles of other objects do not wait for it.
 
 use super::{Manifests, Reconciler};
-use futures::future::BoxFuture;
+use crate::executors::Local;
 use orion_api::admin::Database as DatabaseInfo;
-use orion_api::client;
-use orion_api::hrana::{Batch, BatchResult, Outcome, PipelineRequest, Request, Response, Statement};
+use orion_api::hrana::{Request, Statement};
 use orion_crds::Database;
-use orion_migrate::{Executor, Runner};
+use orion_migrate::Runner;
 use orion_plan::{SqlChange, SqlOutcome, SqlSeen, SqlTask, migrations_config_map, read_migrations};
 use orion_session::Sessions;
 use std::sync::Arc;
@@ -82,39 +81,5 @@ impl Manifests {
                 Ok(Runner::new(&local, &migrations).run().await?)
             }
         }
-    }
-}
-
-/// A database of this node, on which the server runs statements itself. It has no key to sign a token with.
-struct Local<'a> {
-    sessions: &'a Sessions,
-    target: Arc<orion_engine::database::Database>,
-}
-
-impl Local<'_> {
-    async fn run(&self, request: Request) -> Result<Response, client::Error> {
-        let (baton, requests) = (None, vec![request, Request::Close]);
-        let outcomes = (self.sessions).run_as_server(&self.target, PipelineRequest { baton, requests });
-        let outcomes = outcomes.await.map_err(|error| client::Error::Refused {
-            status: orion_web::status(error.code.kind()),
-            code: Some(error.code.as_str().to_owned()),
-            message: error.message,
-        })?;
-        match outcomes.into_iter().next() {
-            Some(Outcome::Ok(response)) => Ok(response),
-            Some(Outcome::Error(error)) => Err(error.into()),
-            None => Err(client::Error::Protocol("an empty reply".into())),
-        }
-    }
-}
-
-impl Executor for Local<'_> {
-    fn batch(&self, batch: Batch) -> BoxFuture<'_, Result<BatchResult, client::Error>> {
-        Box::pin(async move {
-            match self.run(Request::Batch(batch)).await? {
-                Response::Batch(result) => Ok(result),
-                _ => Err(client::Error::Protocol("a batch has no batch result".into())),
-            }
-        })
     }
 }

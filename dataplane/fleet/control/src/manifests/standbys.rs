@@ -26,7 +26,7 @@ pub(super) fn unpaired(object: &ReplicationGroup, around: &Surroundings) -> Opti
     let remedy = if failover.witness.is_some() && !around.has_witness {
         "failover.witness needs the key `witness` in the servers' configuration"
     } else if failover.remote_standby.is_some() && !around.has_remote_standby {
-        "failover.remoteStandby needs `orion db groups set-standby`"
+        "failover.remoteStandby needs `orion group set-standby`"
     } else {
         return None;
     };

@@ -10,17 +10,20 @@ use super::Fleet;
 use crate::Error;
 use futures::future::{join, join_all};
 use http::HeaderMap;
-use orion_api::admin::{Database, DatabaseList, DatabaseState, ListDatabases};
+use orion_api::admin::{Database, DatabaseList, DatabaseState, FleetGroup, ListDatabases};
 use orion_api::{Code, GroupName};
 use orion_group::group::place;
 use orion_raft::peer::Redirect;
 use orion_session::directory::Need;
 use orion_web::admin::Admin;
+use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The default and the maximum number of databases in a page.
 const PAGE: usize = 1000;
+
+type Servers = BTreeMap<String, (Redirect, Vec<GroupName>)>;
 
 /// One listing, on behalf of a client.
 pub(super) struct Listing<'a> {
@@ -37,7 +40,6 @@ impl Listing<'_> {
             local: true,
             ..query.clone()
         };
-        let (mut servers, mut missing) = (BTreeMap::<String, (Redirect, Vec<GroupName>)>::new(), Vec::new());
         // A group that has just joined may have databases. Later pages can rely on the first one.
         let age = if query.after.is_some() {
             self.fleet.settings.interval
@@ -47,23 +49,7 @@ impl Listing<'_> {
         let mut groups = self.fleet.groups(age).await?;
         // The servers of a drained group may be gone.
         groups.retain(|group| query.include_deleted || !group.is_emptied());
-        for group in groups {
-            match self
-                .fleet
-                .directory
-                .route_to_group(&group.name, Need::Known)
-                .await
-            {
-                Ok(Some(to)) if to.group == group.name => servers
-                    .entry(to.url.clone())
-                    .or_insert((to, Vec::new()))
-                    .1
-                    .push(group.name),
-                Ok(None) if self.admin.get_group(group.name.clone()).await.is_ok() => {}
-                // The group is being taken over.
-                _ => missing.push(group.name),
-            }
-        }
+        let (servers, mut missing) = self.other_servers(groups).await;
         let remote = join_all(servers.values().map(|(to, _)| self.ask(to, &of_server)));
         let (own, remote) = join(self.admin.list_databases(of_server.clone()), remote).await;
         let (mut pages, mut why) = (vec![own?], "a takeover is under way".to_owned());
@@ -113,6 +99,56 @@ impl Listing<'_> {
             next,
             missing_groups: missing,
         })
+    }
+
+    /// Sends a GET to every other server. Also returns the groups that have not answered.
+    pub async fn ask_all<T: DeserializeOwned>(&self, path: &str) -> Result<(Vec<T>, Vec<GroupName>), Error> {
+        let groups = self.fleet.groups(Duration::ZERO).await?;
+        let emptied = Vec::from_iter(
+            groups
+                .iter()
+                .filter(|it| it.is_emptied())
+                .map(|it| it.name.clone()),
+        );
+        let (servers, mut missing) = self.other_servers(groups).await;
+        let asked = join_all(
+            servers
+                .values()
+                .map(|(to, _)| self.fleet.get(to, path, self.headers)),
+        )
+        .await;
+        let mut replies = Vec::new();
+        for ((_, groups), reply) in servers.into_values().zip(asked) {
+            match reply {
+                Ok(reply) => replies.push(reply),
+                Err(_) => missing.extend(groups),
+            }
+        }
+        missing.retain(|group| !emptied.contains(group));
+        Ok((replies, missing))
+    }
+
+    /// The other servers with their groups, by URL, and the groups that have no server now.
+    async fn other_servers(&self, groups: Vec<FleetGroup>) -> (Servers, Vec<GroupName>) {
+        let (mut servers, mut missing) = (Servers::new(), Vec::new());
+        for group in groups {
+            match self
+                .fleet
+                .directory
+                .route_to_group(&group.name, Need::Known)
+                .await
+            {
+                Ok(Some(to)) if to.group == group.name => servers
+                    .entry(to.url.clone())
+                    .or_insert((to, Vec::new()))
+                    .1
+                    .push(group.name),
+                Ok(None) if self.admin.get_group(group.name.clone()).await.is_ok() => {}
+                // The group is being taken over.
+                _ => missing.push(group.name),
+            }
+        }
+        (servers, missing)
     }
 
     async fn ask(&self, to: &Redirect, query: &ListDatabases) -> Result<DatabaseList, Error> {

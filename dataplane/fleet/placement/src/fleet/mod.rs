@@ -127,6 +127,20 @@ impl Fleet {
         &self.settings.name
     }
 
+    /// The time between two reports of a group.
+    pub fn interval(&self) -> Duration {
+        self.settings.interval
+    }
+
+    /// The groups that have databases or can get some, by reports that are about `age` old at most.
+    pub async fn working_groups(&self, age: Duration) -> Result<Vec<GroupName>, Error> {
+        let groups = self.groups(age).await?.into_iter();
+        Ok(groups
+            .filter(|group| !group.is_emptied())
+            .map(|group| group.name)
+            .collect())
+    }
+
     /// Applies settings that were reloaded.
     pub fn reload(&self, live: FleetLive) {
         self.directory.trust(live.ca.clone());

@@ -88,6 +88,28 @@ impl Placement {
         }
     }
 
+    /// Sends an admin's GET to every other server of the fleet, with the token in `headers`. Also returns the
+    /// groups that have not answered.
+    pub async fn ask_other_servers<T: serde::de::DeserializeOwned>(
+        &self,
+        admin: &dyn Admin,
+        path: &str,
+        headers: &HeaderMap,
+    ) -> Result<(Vec<T>, Vec<GroupName>), Error> {
+        match self.fleet() {
+            Some(fleet) => {
+                Listing {
+                    fleet,
+                    admin,
+                    headers,
+                }
+                .ask_all(path)
+                .await
+            }
+            None => Ok(Default::default()),
+        }
+    }
+
     /// The routes that other groups call without a token.
     pub fn fleet_routes(self: &Arc<Self>) -> Routes {
         let (placement, mut routes) = (Arc::clone(self), Routes::default());

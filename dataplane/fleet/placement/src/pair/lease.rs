@@ -213,7 +213,7 @@ impl Placement {
         }
         let paired = group.catalog.remote_standby();
         let paired = paired
-            .ok_or_else(|| invalid("needs a standby in another root; see `orion db groups set-standby`"))?;
+            .ok_or_else(|| invalid("needs a standby in another root; see `orion group set-standby`"))?;
         let witness = self.node.witness(paired.pair);
         let witness = witness
             .ok_or_else(|| invalid("needs the configuration key `witness` on the servers of both groups"))?;

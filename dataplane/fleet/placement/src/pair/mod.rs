@@ -196,7 +196,7 @@ impl Placement {
         if standby == *name {
             return Err(refused(format!(
                 "both groups are named \"{name}\"; give the standby another name, with the configuration key \
-                 `group` or with `orion db groups create`"
+                 `group` or with `orion group create`"
             )));
         }
         if let Some(Successor { group, .. }) = group.catalog.replaced_by() {
@@ -297,7 +297,7 @@ impl Placement {
             .is_some_and(|it| Some(it) == described.founder)
         {
             return Err(refused(format!(
-                "groups \"{source}\" and \"{name}\" share an object-store root; use `orion db groups set-failover` there"
+                "groups \"{source}\" and \"{name}\" share an object-store root; use `orion group set-failover` there"
             )));
         }
         let differences = self.differences(

@@ -161,7 +161,7 @@ pub(super) async fn run(placement: Arc<Placement>, target: Arc<Hosted>, record: 
             && job.record.takeover.status == OperationStatus::Completed
             && let Err(error) = fleet.forget(job.source()).await
         {
-            tracing::warn!(source = %job.source(), %error, "cannot remove a lost group from the fleet; run `orion db fleet --forget`");
+            tracing::warn!(source = %job.source(), %error, "cannot remove a lost group from the fleet; run `orion fleet --forget`");
         }
         if job.record.takeover.status != OperationStatus::Running {
             follower.refresh().await;
