@@ -56,8 +56,10 @@ enum Command {
     /// --execute stops at its first error with exit code 1.
     #[command(visible_alias = "shell")]
     Cli(shell::Options),
-    /// Manage databases and replication groups, and inspect nodes.
+    /// Manage databases, and inspect nodes.
     Db(db::Options),
+    #[command(flatten)]
+    Fleet(db::FleetCommand),
     /// Save the URL and the token of a server under a name.
     ///
     /// They are kept in orion/contexts.json below XDG_CONFIG_HOME or ~/.config, which only you can read.
@@ -127,6 +129,7 @@ pub fn main() -> ExitCode {
         Command::Server(options) => server::run(options),
         Command::Cli(options) => shell::run(&options, &mut out),
         Command::Db(options) => db::run(&options, &mut out),
+        Command::Fleet(command) => command.run(&mut out),
         Command::Context(options) => context::run(&options, &mut out),
         Command::Apply(options) => objects::apply(&options, &mut out),
         Command::Get(options) => objects::get(&options, &mut out),

@@ -52,8 +52,8 @@ pub(super) struct Apply {
 /// Options of `orion get`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Get {
-    /// The kind of resource: `databases` (`db`), `replicationgroups` (`rg`), `placementmoves` (`pm`) or
-    /// `configmaps` (`cm`).
+    /// The kind of resource: `databases` (`db`), `replicationgroups` (`rg`), `placementmoves` (`pm`),
+    /// `migrationrollouts` (`mr`) or `configmaps` (`cm`).
     kind: String,
     /// The name of one resource. By default all resources of the kind are listed.
     name: Option<String>,
@@ -356,7 +356,7 @@ fn manifests(files: &[PathBuf]) -> anyhow::Result<Vec<Manifest>> {
     }
     all.sort_by_key(|manifest| match manifest.object["kind"].as_str() {
         Some("ReplicationGroup" | "ConfigMap") => 0,
-        Some("PlacementMove") => 2,
+        Some("PlacementMove" | "MigrationRollout") => 2,
         _ => 1,
     });
     Ok(all)

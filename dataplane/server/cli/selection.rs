@@ -10,10 +10,10 @@ use orion_api::{Code, DatabaseName, GroupName};
 pub(super) struct Selection {
     /// Only the databases of this group.
     #[arg(long)]
-    group: Option<GroupName>,
+    pub(super) group: Option<GroupName>,
     /// Only the databases whose names start with this text.
     #[arg(long)]
-    prefix: Option<String>,
+    pub(super) prefix: Option<String>,
     /// Only the databases whose labels meet this condition: KEY, KEY=VALUE or KEY!=VALUE. Repeat the option for
     /// several.
     #[arg(long, short, value_name = "CONDITION")]
@@ -26,11 +26,16 @@ impl Selection {
         self.group.is_some() || self.prefix.is_some() || !self.label.is_empty()
     }
 
+    /// The conditions on labels, as the API takes them.
+    pub(super) fn labels(&self) -> Option<String> {
+        (!self.label.is_empty()).then(|| self.label.join(","))
+    }
+
     /// The databases that serve requests, in the order of their names.
     pub(super) async fn list(&self, client: &Client) -> anyhow::Result<Vec<Database>> {
         let query = ListDatabases {
             prefix: self.prefix.clone(),
-            labels: (!self.label.is_empty()).then(|| self.label.join(",")),
+            labels: self.labels(),
             ..ListDatabases::default()
         };
         let mut all = client.all_pages(query).await?.databases;

@@ -331,7 +331,7 @@ cluster:
 # Upgrades to a release that writes newer data formats.
 upgrade:
   # With `automatic`, a group switches to the new formats as soon as all of its nodes run the new
-  # release. With `manual`, it also waits for `orion db groups set-format-level`.
+  # release. With `manual`, it also waits for `orion group set-format-level`.
   # You can go back to the older release only before the switch.
   finalize: automatic
 

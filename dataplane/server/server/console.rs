@@ -1,12 +1,13 @@
 //! Connects the web console to this node.
 
+use crate::config::Config;
 use axum::Router;
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
 use http::{HeaderMap, header};
-use orion_api::admin::Operation;
 use orion_api::client::Client;
 use orion_api::{Code, NodeId};
+use orion_console::Ports;
 use orion_engine::database::Databases;
 use orion_engine::node::Node;
 use orion_http::http::{Http, HttpError};
@@ -22,8 +23,17 @@ pub(super) fn router(
     http: &Arc<Http<Arc<Databases>>>,
     client: Client,
     url: &str,
+    config: &Config,
 ) -> Router {
+    let port = |address: Option<std::net::SocketAddr>| address.map(|address| address.port());
     let host = NodeHost {
+        ports: Ports {
+            postgres: port(config.postgres_listen),
+            mysql: port(config.mysql_listen),
+            redis: port(config.redis_listen),
+            grpc: port(config.grpc_listen),
+            use_tls: config.certificate.is_some(),
+        },
         node: Arc::clone(node),
         url: url.to_owned(),
         auth: http.auth.clone(),
@@ -51,6 +61,7 @@ struct NodeHost {
     url: String,
     auth: SharedAuth,
     is_in_fleet: bool,
+    ports: Ports,
 }
 
 impl orion_console::Host for NodeHost {
@@ -72,8 +83,8 @@ impl orion_console::Host for NodeHost {
         members.others().into_iter().filter_map(with_client).collect()
     }
 
-    fn moves(&self) -> Vec<Operation> {
-        self.node.operations()
+    fn ports(&self) -> Ports {
+        self.ports
     }
 
     fn split(&self, script: &str) -> Vec<String> {

@@ -194,9 +194,13 @@ impl FrontEnds {
         routes.merge(orion_turso_api::routes(client.clone(), parts.url));
         #[cfg(feature = "console")]
         {
-            all.router = all
-                .router
-                .merge(super::console::router(node, http, client.clone(), parts.url));
+            all.router = all.router.merge(super::console::router(
+                node,
+                http,
+                client.clone(),
+                parts.url,
+                config,
+            ));
         }
         all.router = all.router.merge(mount(http, routes));
         all

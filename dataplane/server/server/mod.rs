@@ -290,7 +290,7 @@ impl Server {
             node: &node,
             config: &config,
             url: &url,
-            admin: control.start(&tasks),
+            admin: control.start(&tasks, &mut metrics),
             placement: &placement,
             front_ends: router,
             metrics,

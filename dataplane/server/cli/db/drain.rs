@@ -1,4 +1,4 @@
-//! `orion db groups drain`: starts or stops the drain of a group, and follows its progress.
+//! `orion group drain`: starts or stops the drain of a group, and follows its progress.
 
 use super::moves::{self, POLL, Target};
 use super::tables::groups;
@@ -11,7 +11,7 @@ use orion_api::client::Client;
 use std::io::{IsTerminal, Write};
 
 #[derive(Debug, clap::Args)]
-pub(super) struct Options {
+pub(in crate::cli) struct Options {
     /// The group to empty.
     name: GroupName,
     /// The groups to move the databases to, comma-separated and in order of preference. The group remembers

@@ -1,4 +1,4 @@
-//! `orion db fleet`, `explain`, `pin` and `unpin`.
+//! `orion fleet`, and `orion db explain`, `pin` and `unpin`.
 
 use super::tables::fields;
 use crate::cli::output::{Format, Rows, size};
@@ -8,14 +8,19 @@ use orion_api::{DatabaseName, GroupName};
 use orion_core::clock::now_ms;
 use std::io::Write;
 
+/// Options of `orion fleet`.
+#[derive(Debug, clap::Args)]
+pub(in crate::cli) struct Options {
+    /// First remove this group from the fleet, because it is gone for good or has left.
+    #[arg(long, value_name = "GROUP")]
+    forget: Option<GroupName>,
+}
+
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Command {
-    /// Show the load of each group of the fleet, the rebalancer's plan, and when the fleet will be full.
-    Fleet {
-        /// First remove this group from the fleet, because it is gone for good or has left.
-        #[arg(long, value_name = "GROUP")]
-        forget: Option<GroupName>,
-    },
+    /// The former name of `orion fleet`.
+    #[command(hide = true)]
+    Fleet(Options),
     /// Show why a database is in its group.
     Explain {
         /// The name of the database.
@@ -40,28 +45,37 @@ pub(super) async fn ask(
     out: &mut impl Write,
 ) -> anyhow::Result<()> {
     let explanation = match command {
-        Command::Fleet { forget: Some(group) } => {
-            let before = client
-                .fleet()
-                .await?
-                .groups
-                .into_iter()
-                .find(|it| it.name == *group);
-            let after = client.forget_group(group).await?;
-            if let Some(count @ 1..) = before.map(|it| it.databases) {
-                eprintln!(
-                    "orion: group \"{group}\" had {count} databases, which are now missing from the fleet; \
-                     `orion db promote` or `orion recover` brings them back"
-                );
-            }
-            return show(&after, format, out);
-        }
-        Command::Fleet { forget: None } => return show(&client.fleet().await?, format, out),
+        Command::Fleet(options) => return run(client, options, format, out).await,
         Command::Explain { name } => client.explain(name).await?,
         Command::Pin { name } => client.change_pin(name, true).await?,
         Command::Unpin { name } => client.change_pin(name, false).await?,
     };
     format.print(&explanation, fields, out)
+}
+
+pub(super) async fn run(
+    client: &Client,
+    options: &Options,
+    format: Format,
+    out: &mut impl Write,
+) -> anyhow::Result<()> {
+    let fleet = client.fleet().await?;
+    let Some(group) = &options.forget else {
+        return show(&fleet, format, out);
+    };
+    let after = client.forget_group(group).await?;
+    if let Some(count @ 1..) = fleet
+        .groups
+        .iter()
+        .find(|it| it.name == *group)
+        .map(|it| it.databases)
+    {
+        eprintln!(
+            "orion: group \"{group}\" had {count} databases, which are now missing from the fleet; \
+             `orion db promote` or `orion recover` brings them back"
+        );
+    }
+    show(&after, format, out)
 }
 
 fn show(fleet: &Fleet, format: Format, out: &mut impl Write) -> anyhow::Result<()> {

@@ -1,4 +1,4 @@
-//! `orion db groups`: replication groups and their members.
+//! `orion group`: replication groups and their members.
 
 use super::tables::{groups, members, runtime};
 use super::{drain, pairs, settings, standbys};
@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::io::Write;
 
 #[derive(Debug, clap::Subcommand)]
-pub(super) enum Command {
+pub(in crate::cli) enum Command {
     /// List the groups of which the node is a member.
     List,
     /// Show the node's log positions and current problems in each of its groups.

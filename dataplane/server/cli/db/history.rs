@@ -61,6 +61,9 @@ pub(super) enum Command {
         /// Take the state at an earlier time, written as for `restore` [default: now].
         #[arg(long, value_name = "TIME", value_parser = Moment::parse_relative, allow_hyphen_values = true)]
         at: Option<Moment>,
+        /// Take the schema, the history of its migrations and the procedures, but no rows.
+        #[arg(long)]
+        schema_only: bool,
         #[command(flatten)]
         placement: NewDatabase,
     },
@@ -231,6 +234,7 @@ pub(super) async fn ask(
             new,
             at,
             placement,
+            schema_only: _,
         } => (RestoreSource::Name(name.clone()), new, *at, placement),
         Command::Undrop { name, new, placement } => (
             RestoreSource::Dropped(name.clone()),
@@ -267,6 +271,13 @@ pub(super) async fn ask(
         version: at.and_then(Moment::version),
         copy: placement.copy,
         ttl_ms: placement.ttl,
+        schema_only: matches!(
+            command,
+            Command::Branch {
+                schema_only: true,
+                ..
+            }
+        ),
     };
     let job = match run(|| client.restore(&request)).await {
         Ok(job) => job,
@@ -289,6 +300,8 @@ pub(super) async fn ask(
     } else if let Some(version) = job.version {
         let what = if job.shares_objects {
             "shares the objects"
+        } else if request.schema_only {
+            "has the schema"
         } else {
             "is a copy"
         };

@@ -1,5 +1,7 @@
 //! `orion db`: the admin API from the command line.
 
+mod actions;
+mod diff;
 mod drain;
 mod drop;
 mod fleet;
@@ -12,9 +14,11 @@ mod moves;
 mod observe;
 mod pairs;
 mod query;
+mod rollouts;
 mod sections;
 mod settings;
 mod standbys;
+mod status;
 pub(super) mod tables;
 mod tenants;
 #[cfg(test)]
@@ -41,6 +45,45 @@ use tables::{Placement, databases, fields, metrics, nodes, placement};
 pub(super) struct Options {
     #[command(subcommand)]
     command: Command,
+    #[command(flatten)]
+    server: Server,
+}
+
+/// The commands for more than one database, which stand beside `orion db`.
+#[derive(Debug, clap::Subcommand)]
+pub(super) enum FleetCommand {
+    /// Show the health of the whole fleet: its groups, problems, moves and rollouts.
+    ///
+    /// The exit status is 1 if a group has no leader or does not answer.
+    Status(Server),
+    /// Manage replication groups and their members.
+    #[command(alias = "groups")]
+    Group {
+        #[command(subcommand)]
+        command: groups::Command,
+        #[command(flatten)]
+        server: Server,
+    },
+    /// Show the load of each group of the fleet, the rebalancer's plan, and when the fleet will be full.
+    Fleet {
+        #[command(flatten)]
+        options: fleet::Options,
+        #[command(flatten)]
+        server: Server,
+    },
+    /// Watch, pause and resume the rollouts and rehearsals that `orion db migrate` has started.
+    #[command(alias = "rollouts")]
+    Rollout {
+        #[command(subcommand)]
+        command: rollouts::Command,
+        #[command(flatten)]
+        server: Server,
+    },
+}
+
+/// Which server a command asks, and how it prints the answer.
+#[derive(Debug, clap::Args)]
+pub(super) struct Server {
     /// The URL of the server [env: ORION_URL, LIBSQL_URL] [default: http://127.0.0.1:8091].
     #[arg(long, alias = "orion-url", global = true)]
     url: Option<String>,
@@ -152,7 +195,17 @@ enum Command {
     /// goose, dbmate, Flyway, Atlas and node-pg-migrate work too, and their undo scripts never run. Without
     /// --keep-going, the command stops at the first failure. It resumes when it is run again. With an admin
     /// token, there is no limit on the time or the size of a file's transaction.
+    ///
+    /// With --rehearse, the files run on temporary branches, and no database changes. With --rollout, the
+    /// server applies them, in waves and at a limited rate if you ask for that.
     Migrate(migrate::Options),
+    /// Compare the schemas of two databases, or of a branch and its parent, or of all databases.
+    ///
+    /// With --all or a condition, the command groups the databases by schema, and shows how each group
+    /// differs from the largest one. That needs an admin's or a provisioner's token.
+    Diff(diff::Options),
+    #[command(flatten)]
+    Actions(actions::Command),
     #[command(flatten)]
     LongWrites(long_writes::Command),
     /// Read every page of a database on the node and show the checksum. All members show the same checksum
@@ -232,10 +285,10 @@ enum Command {
     Standbys(standbys::Command),
     #[command(flatten)]
     Observe(observe::Command),
-    /// Manage replication groups and their members.
-    #[command(subcommand)]
+    /// The former name of `orion group`.
+    #[command(subcommand, hide = true)]
     Groups(groups::Command),
-    /// Show the node that serves the request. `orion db groups members` lists the other nodes.
+    /// Show the node that serves the request. `orion group members` lists the other nodes.
     Nodes,
     /// Show the node's Raft, storage and object-store metrics.
     Metrics,
@@ -247,9 +300,31 @@ fn read_policy(text: &str) -> Result<ReadPolicy, String> {
     })
 }
 
+impl Server {
+    fn connect(&self) -> anyhow::Result<(tokio::runtime::Runtime, Client)> {
+        self.remote.connect(self.url.as_deref())
+    }
+}
+
+impl FleetCommand {
+    pub(super) fn run(&self, out: &mut impl Write) -> anyhow::Result<()> {
+        use FleetCommand::{Fleet, Group, Rollout, Status};
+        let (Status(server) | Group { server, .. } | Fleet { server, .. } | Rollout { server, .. }) = self;
+        let (runtime, client) = server.connect()?;
+        runtime.block_on(async {
+            match self {
+                Status(_) => status::show(&client, server.output, out).await,
+                Group { command, .. } => groups::ask(&client, command, server.output, out).await,
+                Fleet { options, .. } => fleet::run(&client, options, server.output, out).await,
+                Rollout { command, .. } => rollouts::ask(&client, command, server.output, out).await,
+            }
+        })
+    }
+}
+
 /// Runs one command.
 pub(super) fn run(options: &Options, out: &mut impl Write) -> anyhow::Result<()> {
-    let (runtime, client) = options.remote.connect(options.url.as_deref())?;
+    let (runtime, client) = options.server.connect()?;
     if let Command::Shell { name, sql, session } = &options.command {
         orion_api::Moment::split(name)
             .0
@@ -265,7 +340,7 @@ pub(super) fn run(options: &Options, out: &mut impl Write) -> anyhow::Result<()>
             out,
         );
     }
-    let result = runtime.block_on(ask(&client, &options.command, options.output, out));
+    let result = runtime.block_on(ask(&client, &options.command, options.server.output, out));
     // An import that was interrupted may still be reading its file.
     runtime.shutdown_background();
     result
@@ -362,6 +437,8 @@ async fn ask(client: &Client, command: &Command, format: Format, out: &mut impl 
         Command::Query(options) => query::run(client, options, format, out).await,
         Command::Export(export) => transfer::export(client, export).await,
         Command::Migrate(options) => migrate::run(client, options, format, out).await,
+        Command::Diff(options) => diff::run(client, options, format, out).await,
+        Command::Actions(command) => actions::ask(client, command, format, out).await,
         Command::LongWrites(command) => long_writes::ask(client, command, format, out).await,
         Command::Checksum { name } => format.print(&client.checksum(name).await?, fields, out),
         Command::SetLimits {

@@ -89,7 +89,7 @@ pub(super) enum Command {
 
 /// A target group that runs on other servers.
 #[derive(Debug, clap::Args)]
-pub(super) struct Target {
+pub(in crate::cli) struct Target {
     /// The URL of a server of the target group, if that group runs on other servers.
     #[arg(long, value_name = "URL")]
     target_url: Option<String>,
@@ -274,7 +274,7 @@ pub(super) async fn ask(
             {
                 bail!(
                     "both groups are named \"{target_group}\"\nhelp: create a group with another name at the \
-                     target, with `orion db groups create`"
+                     target, with `orion group create`"
                 );
             }
             if is_settled && is_there {

@@ -1,4 +1,4 @@
-//! `orion db groups set-standby`, `remove-standby` and `remove-source`: the standby of a whole group in another
+//! `orion group set-standby`, `remove-standby` and `remove-source`: the standby of a whole group in another
 //! object-store root.
 
 use super::moves::{self, POLL, Target};
@@ -19,7 +19,7 @@ const SEEDING: Duration = Duration::from_secs(20);
 const HEARD_WITHIN: Duration = Duration::from_millis(1500);
 
 #[derive(Debug, clap::Subcommand)]
-pub(super) enum Command {
+pub(in crate::cli) enum Command {
     /// Make a group in another object-store root the standby of all databases of a group.
     ///
     /// Send the command to the source, and name the standby's servers with --target-url. The standby follows
@@ -80,9 +80,9 @@ pub(super) async fn ask(
             if let Some(standby) = standby.map(|it| it.group) {
                 match target.connect(&standby)?.1 {
                     Some(holder) => drop(holder.remove_source(&standby).await.with_context(|| {
-                        format!("the pairing has ended, but the standby keeps its copies until you run `orion db groups remove-source {standby}` there")
+                        format!("the pairing has ended, but the standby keeps its copies until you run `orion group remove-source {standby}` there")
                     })?),
-                    None => eprintln!("The standby keeps its copies until you run this there:\n  orion db groups remove-source {standby}"),
+                    None => eprintln!("The standby keeps its copies until you run this there:\n  orion group remove-source {standby}"),
                 }
             }
             group
@@ -113,7 +113,7 @@ async fn check_source_is_gone(standby: &Client, name: &GroupName) -> anyhow::Res
     tokio::time::sleep(HEARD_WITHIN).await;
     if let Some(now) = followed().await?.filter(|it| it.complete_until_ms > before) {
         bail!(
-            "group \"{name}\" is following the live group \"{0}\"; run `orion db groups remove-standby {0}` there, \
+            "group \"{name}\" is following the live group \"{0}\"; run `orion group remove-standby {0}` there, \
              or pass --force",
             now.source_group
         );
@@ -182,7 +182,7 @@ async fn set_standby(
                     bail!("the standby is set and keeps trying, but: {error}");
                 }
                 eprintln!(
-                    "The standby is still copying. `orion db groups get {standby}` on its servers shows how far it is."
+                    "The standby is still copying. `orion group get {standby}` on its servers shows how far it is."
                 );
                 return Ok(group);
             }

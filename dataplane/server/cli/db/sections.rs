@@ -3,16 +3,17 @@
 use std::fmt::Write;
 
 /// Each section with the names of its commands.
-const SECTIONS: [(&str, &str); 7] = [
+const SECTIONS: [(&str, &str); 8] = [
     (
         "Database",
-        "list create get shell query drop undrop import export migrate",
+        "list create get shell query drop undrop import export migrate diff",
     ),
     (
         "Tenant",
         "tokens usage set-quotas block unblock protect unprotect label",
     ),
     ("Settings", "set-limits set-policy set-token-keys set-changes"),
+    ("Action", "procedures schedules webhooks"),
     ("History", "branch restore reset detach"),
     (
         "Maintenance",
@@ -24,7 +25,7 @@ const SECTIONS: [(&str, &str); 7] = [
     ),
     (
         "Cluster",
-        "fleet groups nodes metrics standbys refresh-standby promote standby-reconcile",
+        "nodes metrics standbys refresh-standby promote standby-reconcile",
     ),
 ];
 
@@ -59,7 +60,11 @@ mod tests {
     #[test]
     fn each_command_is_in_one_section() {
         let db = crate::cli::db::Options::augment_args(clap::Command::new("db"));
-        let mut all = Vec::from_iter(db.get_subcommands().map(clap::Command::get_name));
+        let mut all = Vec::from_iter(
+            db.get_subcommands()
+                .filter(|it| !it.is_hide_set())
+                .map(clap::Command::get_name),
+        );
         let mut listed = Vec::from_iter(SECTIONS.iter().flat_map(|(_, names)| names.split(' ')));
         all.sort_unstable();
         listed.sort_unstable();

@@ -1,4 +1,4 @@
-//! `orion db groups set-failover`, `set-mode`, `set-timings` and `set-durability`: a group's placement settings.
+//! `orion group set-failover`, `set-mode`, `set-timings` and `set-durability`: a group's placement settings.
 
 use super::tables::fields;
 use crate::cli::output::Format;
@@ -9,7 +9,7 @@ use std::io::Write;
 
 #[derive(Debug, clap::Subcommand)]
 #[allow(clippy::enum_variant_names, reason = "the variants name the commands")]
-pub(super) enum Command {
+pub(in crate::cli) enum Command {
     /// Change a group's standbys and failover settings, and show all its placement settings.
     SetFailover(Failover),
     /// Change a group's placement mode and home region.
@@ -68,7 +68,7 @@ pub(super) fn durability(text: &str) -> Result<Durability, String> {
 
 /// Options that are not given keep their value.
 #[derive(Debug, clap::Args)]
-pub(super) struct Failover {
+pub(in crate::cli) struct Failover {
     /// The name of the group.
     name: GroupName,
     /// The groups that may take over, comma-separated and in order of preference. Without a value, none.
@@ -196,7 +196,7 @@ pub(super) async fn ask(
         if here.iter().all(|group| group.name != *target) {
             eprintln!(
                 "Group \"{target}\" runs on other servers. It is a standby only after you run this there:\n  \
-                 orion db groups set-failover {target} --standby-for {name}"
+                 orion group set-failover {target} --standby-for {name}"
             );
         }
     }
@@ -205,7 +205,7 @@ pub(super) async fn ask(
         && timings != placement.timings
     {
         eprintln!(
-            "The timings \"{preset}\" suit this mode. To use them, run:\n  orion db groups set-timings {name} {preset}"
+            "The timings \"{preset}\" suit this mode. To use them, run:\n  orion group set-timings {name} {preset}"
         );
     }
     format.print(&placement, fields, out)

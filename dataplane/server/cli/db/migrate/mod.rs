@@ -1,6 +1,7 @@
 //! `orion db migrate`: runs [`Runner`] on one database or on many, and reports what it did.
 
-mod progress;
+mod in_server;
+pub(super) mod progress;
 mod report;
 
 use super::long_writes::with_progress;
@@ -34,10 +35,10 @@ const GRACE: Duration = Duration::from_secs(2);
 #[derive(Debug, clap::Args)]
 #[group(skip)]
 #[command(
-    override_usage = "orion db migrate [OPTIONS] <NAME | --all | --group <GROUP> | --label <CONDITION>> <FOLDER>"
+    override_usage = "orion db migrate [OPTIONS] <NAME | --all | --group <GROUP> | --label <CONDITION> | --prefix <PREFIX>> <FOLDER>"
 )]
 pub(super) struct Options {
-    /// The name of the database. Omit it with --all, --group or --label.
+    /// The name of the database. Omit it with --all, --group, --label or --prefix.
     #[arg(value_name = "NAME")]
     name_or_folder: Option<OsString>,
     /// The folder of .sql files.
@@ -52,7 +53,11 @@ pub(super) struct Options {
     /// option for several. This needs an admin's or a provisioner's token.
     #[arg(long, short, value_name = "CONDITION")]
     label: Vec<String>,
-    /// Leave out this database, with --all, --group or --label. Repeat the option, or separate names with
+    /// Migrate every database whose name starts with this text. This needs an admin's or a provisioner's
+    /// token.
+    #[arg(long)]
+    prefix: Option<String>,
+    /// Leave out this database, if the command is for many. Repeat the option, or separate names with
     /// commas.
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     exclude: Vec<DatabaseName>,
@@ -65,6 +70,8 @@ pub(super) struct Options {
     /// How many databases are migrated at a time.
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u16).range(1..=256))]
     concurrency: u16,
+    #[command(flatten)]
+    in_server: in_server::Options,
 }
 
 /// What the databases of one run share.
@@ -86,6 +93,9 @@ pub(super) async fn run(
     out: &mut impl Write,
 ) -> anyhow::Result<()> {
     let (name, folder) = options.arguments()?;
+    if options.in_server.is_wanted() {
+        return in_server::run(client, options, name, folder, format, out).await;
+    }
     let migrations =
         Migrations::from_folder(folder).with_context(|| format!("folder {}", folder.display()))?;
     let names = match name {
@@ -112,7 +122,7 @@ pub(super) async fn run(
 
 impl Options {
     fn is_fleet(&self) -> bool {
-        self.all || self.group.is_some() || !self.label.is_empty()
+        self.all || self.group.is_some() || self.prefix.is_some() || !self.label.is_empty()
     }
 
     fn arguments(&self) -> anyhow::Result<(Option<DatabaseName>, &Path)> {
@@ -160,6 +170,10 @@ async fn list(client: &Client, options: &Options) -> anyhow::Result<Vec<Database
         all.retain(|it| selector.matches(&it.controls.labels));
         // A mistyped label must not pass for a finished migration.
         anyhow::ensure!(!all.is_empty(), "no database has such labels");
+    }
+    if let Some(prefix) = &options.prefix {
+        all.retain(|it| it.name.as_str().starts_with(prefix));
+        anyhow::ensure!(!all.is_empty(), "no selected database has such a name");
     }
     all.retain(|it| it.state != DatabaseState::Creating && group.is_none_or(|group| it.group == *group));
     Ok(all.into_iter().map(|database| database.name).collect())
