@@ -357,9 +357,9 @@ test("a read-only token reads, and is told why it cannot write", async () => {
     await go(reader, "/databases/shop/sql");
     assert.deepEqual(await run(reader, "SELECT count(*) FROM orders; DROP TABLE orders"), ["1500"]);
     assert.match(await alert(reader), /read-only/);
-    for (const tab of ["Move", "Branch", "Restore"]) {
+    for (const [tab, action] of [["Move", "move"], ["Branches", "branch"], ["Restore", "restore"]]) {
         await follow(reader, tab);
-        await press(reader, `Start ${tab.toLowerCase()}`);
+        await press(reader, `Start ${action}`);
         assert.match(await alert(reader), /read-only/);
     }
 });
@@ -436,7 +436,7 @@ test("a large result is downloaded whole, and a slow branch is polled to its end
     assert.equal((await downloadCsv(page)).trim().split("\r\n").length, 100_001);
     await run(page, "INSERT INTO big SELECT value, randomblob(1000000) FROM generate_series(1, 40)");
     await sees(page, "40 rows changed");
-    await follow(page, "Branch");
+    await follow(page, "Branches");
     await press(page, "Start branch");
     await sees(page, "Keep this page open");
     await heading(page, "default-branch");

@@ -48,7 +48,7 @@ export async function listen(server) {
     return `127.0.0.1:${server.address().port}`;
 }
 
-async function freeAddresses(count) {
+export async function freeAddresses(count) {
     const servers = Array.from({ length: count }, () => http.createServer());
     const addresses = await Promise.all(servers.map(listen));
     await Promise.all(servers.map((server) => once(server.close(), "close")));

@@ -10,7 +10,9 @@
 //   data-confirm  on a button: ask this first
 //   data-copy     on a button: copy the text of its card
 //   data-kind     on a field of a row: the type that it gets with a value
+//   data-was      on a cell: a double click edits its value
 
+import { editCell } from "./cells.js";
 import { forgetSql, startEditor } from "./editor.js";
 
 const ROOT = "/_orion/console/";
@@ -254,6 +256,13 @@ function onClick(event) {
     else visit(control.href);
 }
 
+/** @param {MouseEvent} event */
+function onDoubleClick({ target }) {
+    const cell = target instanceof Element ? target.closest("td[data-was]") : null;
+    if (!(cell instanceof HTMLElement)) return;
+    editCell(cell, async (url, body) => (await request(url, { method: "POST", body })).html, showFailure);
+}
+
 /** @param {KeyboardEvent} event */
 function onKey(event) {
     const isShortcut = event.key === "Enter" && (event.ctrlKey || event.metaKey);
@@ -292,6 +301,7 @@ function useLinkedToken() {
 async function start() {
     addEventListener("submit", onSubmit);
     addEventListener("click", onClick);
+    addEventListener("dblclick", onDoubleClick);
     addEventListener("keydown", onKey);
     addEventListener("input", onInput);
     addEventListener("popstate", () => useLinkedToken() || visit(location.href, "replaceState"));

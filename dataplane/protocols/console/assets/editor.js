@@ -1,6 +1,9 @@
-// The SQL editor: keeps its text and its history in the browser, and completes the names of tables and columns.
+// The SQL editor: keeps its text and its history in the browser, and completes keywords and the names of
+// tables and columns.
 //
 // SQL can hold private data, so signing in or out removes all that is kept.
+
+import { KEYWORDS, highlight } from "./highlight.js";
 
 const KEPT = "orion-sql:";
 const HISTORY_MAX = 50;
@@ -63,7 +66,7 @@ function replace(editor, text) {
 }
 
 /**
- * The names that fit the end of `before`. After `table.` these are that table's columns.
+ * The names and keywords that fit the end of `before`, each with its SQL. After `table.` these are that table's columns.
  * @param {string} before
  * @param {Name[]} names
  */
@@ -74,12 +77,15 @@ function candidates(before, names) {
     const columns = wantsTable ? [] : (own.length ? own : names).flatMap(({ column }) => column ?? []);
     const all = new Set([...(owner ? [] : names.map(({ table }) => table)), ...columns]);
     const fits = [...all].filter((name) => name !== word && name.toLowerCase().startsWith(word.toLowerCase()));
-    return { word, fits: word || owner || wantsTable ? fits.slice(0, COMPLETIONS_MAX) : [] };
+    const isStart = (/** @type {string} */ keyword) => keyword.length > word.length && keyword.startsWith(word.toUpperCase());
+    const keywords = word.length < 2 || owner || wantsTable ? [] : [...KEYWORDS].filter(isStart);
+    const texts = [...fits.map((name) => [name, written(name)]), ...keywords.map((keyword) => [keyword, keyword])];
+    return { word, fits: word || owner || wantsTable ? texts.slice(0, COMPLETIONS_MAX) : [] };
 }
 
 /** @param {string} name */
 function written(name) {
-    const isPlain = /^[\p{L}_][\p{L}\d_]*$/u.test(name) && !/^(order|group|table|index|from|to|select|values|default|check|limit|references|transaction|where|when|case)$/i.test(name);
+    const isPlain = /^[\p{L}_][\p{L}\d_]*$/u.test(name) && !KEYWORDS.has(name.toUpperCase());
     return isPlain ? name : `"${name.replaceAll('"', '""')}"`;
 }
 
@@ -97,10 +103,10 @@ function complete(editor, list, get) {
         const known = await names;
         const at = editor.selectionStart;
         const { word, fits } = candidates(editor.value.slice(0, at), known);
-        const button = (/** @type {string} */ name) => {
+        const button = (/** @type {string[]} */ [name, sql]) => {
             const onclick = () => {
                 editor.setSelectionRange(at - word.length, at);
-                replace(editor, written(name));
+                replace(editor, sql);
             };
             return Object.assign(document.createElement("button"), { type: "button", textContent: name, onclick });
         };
@@ -124,11 +130,12 @@ function complete(editor, list, get) {
  * @param {Get} get
  */
 export function startEditor(get) {
-    const [editor, select, list] = ["sql", "history", "completions"].map((id) => document.getElementById(id));
-    if (!(editor instanceof HTMLTextAreaElement && select instanceof HTMLSelectElement && list)) return;
+    const [editor, select, list, copy] = ["sql", "history", "completions", "colours"].map((id) => document.getElementById(id));
+    if (!(editor instanceof HTMLTextAreaElement && select instanceof HTMLSelectElement && list && copy)) return;
     const key = `text:${location.pathname}${location.search}`;
     editor.value = localStorage.getItem(KEPT + key) ?? editor.value;
     editor.addEventListener("input", () => keep(key, editor.value));
     keepHistory(editor, select);
     complete(editor, list, get);
+    highlight(editor, copy);
 }

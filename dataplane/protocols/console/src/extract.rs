@@ -25,7 +25,7 @@ impl<S: Sync> FromRequestParts<S> for User {
 
 /// A user whose token the admin API has just accepted for reading.
 ///
-/// INVARIANT: data that does not come from the API (moves and chart samples) is shown only to an `Admin`.
+/// INVARIANT: the samples of the charts do not come from the API, and are shown only to an `Admin`.
 /// Tested by `the_scope_of_a_session_authorizes_nothing`.
 pub(crate) struct Admin(pub User);
 
@@ -47,6 +47,24 @@ impl<S: Sync> FromRequestParts<S> for Admin {
     }
 }
 
+/// An admin or a provisioner. This only selects the pages to offer: the API authorizes each of their
+/// requests.
+pub(crate) struct Manager(pub User);
+
+impl<S: Sync> FromRequestParts<S> for Manager {
+    type Rejection = Error;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Manager, Error> {
+        let user = User::from_request_parts(parts, state).await?;
+        match user.scope.manages() {
+            true => Ok(Manager(user)),
+            false => Err(Error::Forbidden(
+                "this page, which needs an admin's or a provisioner's token",
+            )),
+        }
+    }
+}
+
 /// The database in the path. The server has just accepted the user's token for it.
 pub(crate) struct Database {
     pub name: DatabaseName,
@@ -64,7 +82,7 @@ impl<S: Send + Sync> FromRequestParts<S> for Database {
         let client = user.client.with_database(name.as_str());
         match &user.scope {
             // The admin API also describes a database that cannot run SQL at the moment.
-            Scope::Admin => drop(client.get_database(&name).await?),
+            scope if scope.manages() => drop(client.get_database(&name).await?),
             // A database's own key is unknown to other databases. That must not end the session.
             Scope::Databases(names) if !names.contains(&name) => {
                 check_access(&client).await.map_err(|error| match error.kind() {

@@ -8,28 +8,35 @@ use axum::response::{Html, IntoResponse, Response};
 use maud::{DOCTYPE, Markup, html};
 use orion_api::DatabaseName;
 
-const SECTIONS: [(&str, &str); 6] = [
-    ("Overview", ""),
-    ("Databases", "databases"),
-    ("Fleet", "fleet"),
-    ("Groups", "groups"),
-    ("Moves", "moves"),
-    ("Standbys", "standbys"),
+/// A link's label and path, and who gets it.
+type Link = (&'static str, &'static str, fn(&Scope) -> bool);
+
+const ALL: fn(&Scope) -> bool = |_| true;
+const ADMIN: fn(&Scope) -> bool = |scope| *scope == Scope::Admin;
+
+const SECTIONS: [Link; 8] = [
+    ("Overview", "", ADMIN),
+    ("Databases", "databases", ALL),
+    ("Schemas", "schemas", Scope::manages),
+    ("Rollouts", "rollouts", ADMIN),
+    ("Fleet", "fleet", ADMIN),
+    ("Groups", "groups", ADMIN),
+    ("Moves", "moves", ADMIN),
+    ("Standbys", "standbys", ADMIN),
 ];
-const TABS: [(&str, &str); 7] = [
-    ("Summary", ""),
-    ("Data", "/data"),
-    ("Schema", "/schema"),
-    ("SQL", "/sql"),
-    ("Connect", "/connect"),
-    ("Usage", "/usage"),
-    ("Insights", "/insights"),
-];
-const ADMIN_TABS: [(&str, &str); 4] = [
-    ("Settings", "/settings"),
-    ("Move", "/move"),
-    ("Branch", "/branch"),
-    ("Restore", "/restore"),
+const TABS: [Link; 12] = [
+    ("Summary", "", ALL),
+    ("Data", "/data", ALL),
+    ("Schema", "/schema", ALL),
+    ("SQL", "/sql", ALL),
+    ("Actions", "/actions", ALL),
+    ("Connect", "/connect", ALL),
+    ("Usage", "/usage", ALL),
+    ("Insights", "/insights", ALL),
+    ("Branches", "/branch", Scope::manages),
+    ("Restore", "/restore", Scope::manages),
+    ("Move", "/move", ADMIN),
+    ("Settings", "/settings", Scope::manages),
 ];
 
 /// The content of a page. [`crate::user::authenticate`] takes it from the response and renders it.
@@ -123,8 +130,8 @@ fn sidebar(session: &Session, path: &str) -> Markup {
         aside {
             (brand())
             nav aria-label="Main" {
-                @for (label, section) in SECTIONS {
-                    @if session.scope == Scope::Admin || section == "databases" {
+                @for (label, section, is_for) in SECTIONS {
+                    @if is_for(&session.scope) {
                         a href={ (ROOT) "/" (section) } aria-current=[(section == current).then_some("page")] {
                             (label)
                         }
@@ -144,10 +151,9 @@ fn sidebar(session: &Session, path: &str) -> Markup {
 }
 
 fn tabs(name: &DatabaseName, scope: &Scope, path: &str) -> Markup {
-    let admin_tabs = ADMIN_TABS.iter().filter(|_| *scope == Scope::Admin);
     html! {
         nav.tabs aria-label="Database" {
-            @for (label, tab) in TABS.iter().chain(admin_tabs) {
+            @for (label, tab, _) in TABS.iter().filter(|(.., is_for)| is_for(scope)) {
                 @let url = database_url(name, tab);
                 a href=(url) aria-current=[(url.strip_prefix(ROOT) == Some(path)).then_some("page")] { (label) }
             }

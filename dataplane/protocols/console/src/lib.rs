@@ -32,11 +32,11 @@ use axum::middleware::{from_fn, from_fn_with_state};
 use axum::routing::{MethodRouter, get, post};
 use http::header;
 use orion_api::NodeId;
-use orion_api::admin::Operation;
 use orion_api::client::Client;
 use pages::{
-    connect, data, database, databases, editor, fleet, groups, insights, lifecycle, login, moves, overview,
-    restore, row, schema, settings, standbys, start_move, usage,
+    actions, branches, cell, connect, data, database, databases, diff, editor, fleet, groups, insights,
+    lifecycle, login, moves, overview, restore, rollouts, row, schema, schemas, settings, standbys,
+    start_move, usage,
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -44,6 +44,8 @@ use tokio::sync::Semaphore;
 
 /// The path prefix of all routes.
 pub const ROOT: &str = "/_orion/console";
+
+const SCRIPT: &str = "text/javascript; charset=utf-8";
 
 /// What the console needs from its server besides the HTTP API.
 pub trait Host: Send + Sync {
@@ -55,10 +57,22 @@ pub trait Host: Send + Sync {
     fn is_in_fleet(&self) -> bool;
     /// Clients without a token for the other members of this node's groups.
     fn peers(&self) -> BTreeMap<NodeId, Client>;
-    /// The recorded moves of all databases, oldest first. The console shows them only to administrators.
-    fn moves(&self) -> Vec<Operation>;
+    /// The ports of the other protocols.
+    fn ports(&self) -> Ports;
     /// Splits SQL into its statements.
     fn split(&self, script: &str) -> Vec<String>;
+}
+
+/// The port of each protocol that is on.
+#[derive(Clone, Copy, Debug, Default)]
+#[allow(missing_docs, reason = "each field names its protocol")]
+pub struct Ports {
+    pub postgres: Option<u16>,
+    pub mysql: Option<u16>,
+    pub redis: Option<u16>,
+    pub grpc: Option<u16>,
+    /// Whether they require TLS.
+    pub use_tls: bool,
 }
 
 /// The state that all requests share.
@@ -86,6 +100,10 @@ pub fn router(client: Client, host: Arc<dyn Host>) -> Router {
         .route("/groups", get(groups::show))
         .route("/moves", get(moves::show))
         .route("/standbys", get(standbys::show))
+        .route("/schemas", get(schemas::show))
+        .route("/rollouts", get(rollouts::show_list))
+        .route("/rollouts/{name}", get(rollouts::show).post(rollouts::change))
+        .route("/open", get(databases::open))
         .route("/databases", get(databases::show))
         .route("/databases/{name}", get(database::show))
         .route("/new", get(lifecycle::show_new).post(lifecycle::create))
@@ -97,6 +115,15 @@ pub fn router(client: Client, host: Arc<dyn Host>) -> Router {
             "/databases/{name}/connect",
             get(connect::show).post(connect::create_token),
         )
+        .route("/databases/{name}/revoke", post(connect::revoke_tokens))
+        .route("/databases/{name}/cell", post(cell::save))
+        .route(
+            "/databases/{name}/actions",
+            get(actions::show).post(actions::switch),
+        )
+        .route("/databases/{name}/diff", get(diff::show))
+        .route("/databases/{name}/reset", post(branches::reset))
+        .route("/databases/{name}/ttl", post(branches::set_ttl))
         .route("/databases/{name}/usage", get(usage::show))
         .route(
             "/databases/{name}/settings",
@@ -113,7 +140,7 @@ pub fn router(client: Client, host: Arc<dyn Host>) -> Router {
         )
         .route(
             "/databases/{name}/branch",
-            get(restore::show_branch).post(restore::submit),
+            get(branches::show).post(restore::submit),
         )
         .route(
             "/databases/{name}/restore",
@@ -130,19 +157,12 @@ pub fn router(client: Client, host: Arc<dyn Host>) -> Router {
             "/console.css",
             asset("text/css; charset=utf-8", include_str!("../assets/console.css")),
         )
+        .route("/console.js", asset(SCRIPT, include_str!("../assets/console.js")))
+        .route("/cells.js", asset(SCRIPT, include_str!("../assets/cells.js")))
+        .route("/editor.js", asset(SCRIPT, include_str!("../assets/editor.js")))
         .route(
-            "/console.js",
-            asset(
-                "text/javascript; charset=utf-8",
-                include_str!("../assets/console.js"),
-            ),
-        )
-        .route(
-            "/editor.js",
-            asset(
-                "text/javascript; charset=utf-8",
-                include_str!("../assets/editor.js"),
-            ),
+            "/highlight.js",
+            asset(SCRIPT, include_str!("../assets/highlight.js")),
         )
         .route(
             "/icon.svg",

@@ -38,6 +38,17 @@ pub(crate) enum Scope {
     Admin,
     AllDatabases,
     Databases(Vec<DatabaseName>),
+    /// It manages the databases under this prefix.
+    Provisioner(String),
+    /// It opens databases that it cannot list: those under this prefix, if that is known.
+    Unlisted(String),
+}
+
+impl Scope {
+    /// Whether the admin API lists, creates and changes its databases.
+    pub(crate) fn manages(&self) -> bool {
+        matches!(self, Scope::Admin | Scope::Provisioner(_))
+    }
 }
 
 /// The two parts of a session, as values of response headers.

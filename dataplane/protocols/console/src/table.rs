@@ -22,6 +22,21 @@ const TABLES: &str = concat!(
 const COLUMNS: &str =
     "SELECT name, upper(type) AS kind, pk, hidden FROM pragma_table_xinfo(?1) WHERE hidden <> 1";
 
+/// The foreign keys of one column. The names are spelled as their own tables spell them.
+const LINKS: &str = "SELECT own.name AS \"column\", t.name AS parent, c.name AS parent_column \
+    FROM pragma_foreign_key_list(?1) AS k JOIN pragma_table_xinfo(?1) AS own ON own.name = k.\"from\" COLLATE NOCASE \
+    JOIN sqlite_schema AS t ON t.type = 'table' AND t.rootpage > 0 AND t.name = k.\"table\" COLLATE NOCASE \
+    JOIN pragma_table_xinfo(k.\"table\") AS c ON iif(k.\"to\" IS NULL, c.pk = 1, c.name = k.\"to\" COLLATE NOCASE) \
+    WHERE k.id NOT IN (SELECT id FROM pragma_foreign_key_list(?1) WHERE seq > 0)";
+
+/// A column whose values name rows of another table.
+#[derive(Deserialize)]
+pub(crate) struct Link {
+    pub column: String,
+    pub parent: String,
+    pub parent_column: String,
+}
+
 /// A table or a view in the list of a database.
 #[derive(Deserialize)]
 pub(crate) struct Listed {
@@ -96,6 +111,12 @@ impl Table {
             key,
             client: client.clone(),
         })
+    }
+
+    pub(crate) async fn links(&self) -> Result<Vec<Link>, Error> {
+        Catalog::of_database(&self.client)
+            .rows(LINKS, &[&self.name])
+            .await
     }
 
     /// Two results for each column: at most `length` characters or bytes of its value, and the size of all of

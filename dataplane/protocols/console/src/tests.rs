@@ -8,7 +8,7 @@ use bytes::Bytes;
 use http::{HeaderMap, Request, Response};
 use http_body_util::{BodyExt, Full};
 use orion_api::NodeId;
-use orion_api::admin::{Job, JobPhase, Operation};
+use orion_api::admin::{Job, JobPhase, Status};
 use orion_api::client::{Client, Handler, PendingReply};
 use orion_api::insights::{Insights, StatementInsight};
 use parking_lot::Mutex;
@@ -44,6 +44,7 @@ fn reply_to(path: &str) -> Value {
     match path {
         "/metrics" => json!(""),
         "/_orion/v1/nodes" => json!({"nodes": []}),
+        "/_orion/v1/status" => json!(Status::default()),
         "/_orion/v1/groups" => json!({"groups": []}),
         "/_orion/v1/databases/shop" => json!({
             "id": "67e55044-10b1-426f-9247-bb680e5fe0c8", "name": "shop", "state": "active", "group": "eu",
@@ -92,8 +93,8 @@ impl Host for Mock {
         BTreeMap::new()
     }
 
-    fn moves(&self) -> Vec<Operation> {
-        Vec::new()
+    fn ports(&self) -> crate::Ports {
+        crate::Ports::default()
     }
 
     fn split(&self, script: &str) -> Vec<String> {

@@ -35,8 +35,8 @@ pub(crate) fn badge(tone: Tone, text: &str) -> Markup {
 pub(crate) fn state(name: &str) -> Markup {
     let tone = match name {
         "active" | "fresh" | "completed" => Tone::Good,
-        "fenced" | "stale" | "cancelled" | "blocked" | "writes-blocked" => Tone::Warn,
-        "corrupt" | "failed" => Tone::Bad,
+        "fenced" | "stale" | "cancelled" | "writes-blocked" | "paused" | "compensating" => Tone::Warn,
+        "corrupt" | "failed" | "blocked" | "stopped" | "abandoned" => Tone::Bad,
         _ => Tone::Info,
     };
     badge(tone, name)
@@ -90,6 +90,30 @@ pub(crate) fn database_url(name: &DatabaseName, tab: &str) -> String {
 
 pub(crate) fn database_link(name: &DatabaseName) -> Markup {
     html! { a href=(database_url(name, "")) { (name) } }
+}
+
+/// The address of the list of the databases that meet these filters.
+pub(crate) fn list_url(filters: &[(&str, &str)]) -> String {
+    format!("{ROOT}/databases{}", query(filters))
+}
+
+/// Labels as links to the databases that have them.
+pub(crate) fn labels(labels: &std::collections::BTreeMap<String, String>) -> Markup {
+    html! {
+        @for (key, value) in labels {
+            @let label = format!("{key}={value}");
+            a.badge.label href=(list_url(&[("labels", &label)])) title=(label) { (label) } " "
+        }
+    }
+}
+
+/// Links to some databases, and the number of the others.
+pub(crate) fn some_of(names: &[DatabaseName], total: u64) -> Markup {
+    let more = total.saturating_sub(names.len() as u64);
+    html! {
+        @for (index, name) in names.iter().enumerate() { @if index > 0 { ", " } (database_link(name)) }
+        @if more > 0 { " and " (format::count(more)) " more" }
+    }
 }
 
 /// `?a=1&b=2`.

@@ -2,14 +2,14 @@
 
 use crate::Shared;
 use crate::error::Error;
-use crate::extract::{Admin, Database, Form};
+use crate::extract::{Database, Form, Manager};
 use crate::format;
 use crate::layout::Page;
-use crate::session::Scope;
 use crate::user::User;
 use crate::widgets::{Tone, database_url, notice};
 use maud::{Markup, html};
 use orion_api::admin::{CreateToken, Token};
+use orion_api::permissions::{Action, Permission, Permissions};
 use serde::Deserialize;
 
 /// Each client with its code, in which `<url>` and `<token>` are replaced.
@@ -45,6 +45,9 @@ pub(crate) struct Fields {
     read_only: bool,
     /// Zero for a token that does not expire.
     days: u16,
+    /// Separated by commas. Empty for all tables, and the schema.
+    #[serde(default)]
+    tables: String,
 }
 
 fn url(console: &Shared, database: &Database) -> String {
@@ -57,7 +60,7 @@ pub(crate) async fn show(console: Shared, user: User, database: Database) -> Pag
         (copyable("URL", &url))
         @if !console.host.needs_tokens() {
             p.hint { "This server has no authentication, so clients may send any token or none." }
-        } @else if user.scope == Scope::Admin {
+        } @else if user.scope.manages() {
             form.toolbar method="post" action=(database_url(&database.name, "/connect")) data-target="#snippets" {
                 select name="read_only" aria-label="Access" {
                     option value="false" { "Read and write" }
@@ -68,21 +71,55 @@ pub(crate) async fn show(console: Shared, user: User, database: Database) -> Pag
                     option value="30" selected { "For 30 days" }
                     option value="0" { "Does not expire" }
                 }
+                input name="tables" aria-label="Tables" placeholder="All tables, or some: orders, items";
                 button.primary { "Create token" }
+                button.danger form="revoke" data-confirm="Revoke every token that names this database?" { "Revoke all tokens" }
             }
         }
-        (snippets(&url, None))
+        form #revoke method="post" action=(database_url(&database.name, "/revoke")) data-target="#snippets" hidden {}
+        (snippets(&console, &database, None, Markup::default()))
     };
     Page::of_database(&database.name, "Connect", content)
 }
 
 pub(crate) async fn create_token(
     console: Shared,
-    _: Admin,
+    _: Manager,
     database: Database,
     Form(fields): Form<Fields>,
 ) -> Result<Page, Error> {
+    let tables = Vec::from_iter(
+        fields
+            .tables
+            .split(',')
+            .map(str::trim)
+            .filter(|name| !name.is_empty())
+            .map(str::to_owned),
+    );
+    if !tables.is_empty() {
+        // A mistyped name would give a token that can do nothing.
+        let all = crate::table::list(&database.client).await?;
+        if let Some(name) = tables
+            .iter()
+            .find(|name| !all.iter().any(|table| table.name.eq_ignore_ascii_case(name)))
+        {
+            return Err(Error::NotFound(format!(
+                "The database has no table or view \"{name}\"."
+            )));
+        }
+    }
+    let actions = if fields.read_only {
+        vec![Action::DataRead]
+    } else {
+        Action::DATA.into()
+    };
     let request = CreateToken {
+        permissions: (!tables.is_empty()).then(|| {
+            Permissions(vec![Permission {
+                tables: Some(tables),
+                actions,
+            }])
+        }),
         read_only: fields.read_only,
         ttl_ms: (fields.days > 0).then(|| u64::from(fields.days) * 24 * 3_600_000),
         ..CreateToken::default()
@@ -94,21 +131,57 @@ pub(crate) async fn create_token(
     Ok(Page::of_database(
         &database.name,
         "Connect",
-        snippets(&url(&console, &database), Some(&token)),
+        snippets(&console, &database, Some(&token), Markup::default()),
     ))
 }
 
-fn snippets(url: &str, token: Option<&Token>) -> Markup {
+pub(crate) async fn revoke_tokens(console: Shared, _: Manager, database: Database) -> Result<Page, Error> {
+    database.client.revoke_tokens(&database.name).await?;
+    let done = notice(
+        Tone::Good,
+        "Every token that names this database is revoked. Tokens for many databases stay valid.",
+    );
+    Ok(Page::of_database(
+        &database.name,
+        "Connect",
+        snippets(&console, &database, None, done),
+    ))
+}
+
+/// The connection string of each other protocol that is on. A proxy may have other ports than the server.
+fn other_protocols(console: &Shared, database: &Database) -> Vec<(&'static str, String)> {
+    let (ports, name) = (console.host.ports(), &database.name);
+    let url = console.host.url().parse::<http::Uri>().unwrap_or_default();
+    let host = url.host().unwrap_or("localhost");
+    let (mode, redis, grpc) = match ports.use_tls {
+        true => ("verify-full", "rediss", ""),
+        false => ("disable", "redis", " -plaintext"),
+    };
+    let all = [
+        ports.postgres.map(|port| ("PostgreSQL", format!("postgresql://orion:<token>@{host}:{port}/{name}?sslmode={mode}"))),
+        ports.mysql.map(|port| ("MySQL", format!("mysql://orion:<token>@{host}:{port}/{name}"))),
+        ports.redis.map(|port| ("Redis", format!("{redis}://{name}:<token>@{host}:{port}"))),
+        ports.grpc.map(|port| {
+            ("gRPC", format!("grpcurl{grpc} -H 'x-namespace: {name}' -H 'authorization: Bearer <token>' {host}:{port} list"))
+        }),
+    ];
+    all.into_iter().flatten().collect()
+}
+
+fn snippets(console: &Shared, database: &Database, token: Option<&Token>, message: Markup) -> Markup {
+    let url = &url(console, database);
     let text = token.map_or("<token>", |it| &it.token);
     let filled = |code: &str| code.replace("<token>", text).replace("<url>", url);
     html! {
         div #snippets .stack {
+            (message)
             @if let Some(token) = token {
                 @let end = token.expires_at_ms.map(|at| format!("expires at {}", format::time(at)));
                 @let end = end.as_deref().unwrap_or("does not expire");
                 (notice(Tone::Good, format!("Copy the token now, because the server does not keep it. It {end}.")))
                 (copyable("Token", text))
             }
+            @for (protocol, text) in other_protocols(console, database) { (copyable(protocol, &filled(&text))) }
             @for (client, code) in SNIPPETS { (copyable(client, &filled(code))) }
         }
     }

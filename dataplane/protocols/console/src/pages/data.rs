@@ -1,6 +1,7 @@
 //! The rows of a table, filtered, sorted and in pages.
 
-use super::results::{TEXT_BYTES_MAX, cell};
+use super::cell::Cell;
+use super::results::TEXT_BYTES_MAX;
 use crate::error::Error;
 use crate::extract::{Database, Form};
 use crate::layout::Page;
@@ -136,6 +137,7 @@ async fn rows(database: &DatabaseName, table: &Table, view: &View) -> Result<Mar
         Pager::ROWS + 1
     );
     let mut rows = table.run(sql, args).await?.rows;
+    let links = table.links().await?;
     let has_more = rows.len() > Pager::ROWS;
     rows.truncate(Pager::ROWS);
     let edit = |key: Option<&[Value]>| {
@@ -156,19 +158,21 @@ async fn rows(database: &DatabaseName, table: &Table, view: &View) -> Result<Mar
         section.card {
             header {
                 h2 { (table.name) }
-                @if !table.key.is_empty() { a.button href=(edit(None)) { "New row" } }
+                @if !table.key.is_empty() { p.hint { "Double-click a value to change it." } a.button href=(edit(None)) { "New row" } }
             }
             .scroll.grid tabindex="0" role="region" aria-label="Rows" {
-                table {
+                table data-table=(table.name) data-url=(database_url(database, "/cell")) {
                     thead { tr {
                         @if !table.key.is_empty() { td {} }
                         @for column in &table.columns { (heading(table, view, &column.name)) }
                     } }
                     tbody {
                         @for (key, values) in rows.iter().map(|row| row.split_at(table.key.len())) {
-                            tr {
+                            tr data-key=[serde_json::to_string(key).ok()] {
                                 @if !key.is_empty() { td.action { a href=(edit(Some(key))) { "Edit" } } }
-                                @for (value, bytes) in with_sizes(values) { td { (cell(value, bytes)) } }
+                                @for (column, (value, bytes)) in table.columns.iter().zip(with_sizes(values)) {
+                                    (Cell { table, column, value, bytes }.render(&links))
+                                }
                             }
                         }
                     }

@@ -1,60 +1,108 @@
-//! The list of databases. The system view does the searching, sorting and paging. It knows only this server's
-//! groups, so a fleet's list comes from the admin API, by name and by prefix.
+//! The list of databases. An admin or a provisioner gets it from the admin API's search. Other tokens get
+//! what they name, or what the system views show them.
 
-use crate::catalog::{Catalog, NOT_DROPPED};
+use super::groups;
+use crate::catalog::Catalog;
 use crate::error::Error;
 use crate::extract::Form;
 use crate::layout::Page;
 use crate::session::Scope;
 use crate::user::User;
-use crate::widgets::{Pager, Tone, card, database_link, database_url, notice, options, query, state, table};
+use crate::widgets::{
+    Pager, Tone, badge, card, database_link, database_url, labels, list_url, notice, options, state, table,
+};
 use crate::{ROOT, format};
+use axum::response::Redirect;
 use maud::{Markup, html};
 use orion_api::DatabaseName;
-use orion_api::admin::ListDatabases;
+use orion_api::admin::{DatabaseOrder, DatabaseState, FoundDatabase, SearchDatabases};
 use serde::Deserialize;
 
-/// The sort orders: the value in the query, the label, and the SQL.
-const ORDERS: [(&str, &str, &str); 3] = [
-    ("name", "By name", "name"),
-    ("size", "Largest first", "size_bytes DESC, name"),
-    ("created", "Newest first", "created_at_ms DESC, name"),
+/// The value in the query, the label, the order of a search, and the SQL for the view `database_usage`.
+const ORDERS: [(&str, &str, DatabaseOrder, Option<&str>); 6] = [
+    ("name", "By name", DatabaseOrder::Name, Some("name")),
+    (
+        "size",
+        "Largest first",
+        DatabaseOrder::Size,
+        Some("stored_bytes DESC"),
+    ),
+    ("created", "Newest first", DatabaseOrder::Created, None),
+    (
+        "requests",
+        "Most requests",
+        DatabaseOrder::Requests,
+        Some("requests DESC"),
+    ),
+    (
+        "read",
+        "Most rows read",
+        DatabaseOrder::RowsRead,
+        Some("rows_read DESC"),
+    ),
+    (
+        "written",
+        "Most rows written",
+        DatabaseOrder::RowsWritten,
+        Some("rows_written DESC"),
+    ),
 ];
+
+const KINDS: [&str; 4] = ["Blocked", "Not blocked", "Branches", "No branches"];
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Filter {
     search: String,
+    labels: String,
+    kind: String,
+    parent: String,
+    schema: String,
     group: String,
     order: String,
     page: Option<usize>,
-    /// Where a page of a fleet's list begins.
-    after: Option<String>,
 }
 
-/// A row of `database_catalog`.
-#[derive(Deserialize)]
-pub(super) struct Entry {
-    pub database_id: String,
-    pub name: DatabaseName,
-    pub state: String,
-    pub group: String,
-    pub size_bytes: u64,
-    pub created_at_ms: u64,
-    pub error: Option<String>,
-    pub block: Option<String>,
-}
+impl Filter {
+    fn pairs(&self) -> Vec<(&str, &str)> {
+        let Filter {
+            search,
+            labels,
+            kind,
+            parent,
+            schema,
+            group,
+            order,
+            page: _,
+        } = self;
+        let all = [
+            ("search", search),
+            ("labels", labels),
+            ("kind", kind),
+            ("parent", parent),
+            ("schema", schema),
+            ("group", group),
+            ("order", order),
+        ];
+        all.into_iter()
+            .filter(|(_, value)| !value.is_empty())
+            .map(|(name, value)| (name, value.as_str()))
+            .collect()
+    }
 
-/// The databases of one group that match the filter.
-#[derive(Deserialize)]
-struct Matches {
-    group: String,
-    databases: u64,
-    bytes: u64,
+    fn order(&self) -> (DatabaseOrder, Option<&'static str>) {
+        let (.., order, sql) = ORDERS
+            .into_iter()
+            .find(|order| order.0 == self.order)
+            .unwrap_or(ORDERS[0]);
+        (order, sql)
+    }
 }
 
 pub(crate) async fn show(user: User, Form(filter): Form<Filter>) -> Result<Page, Error> {
     let content = match &user.scope {
+        Scope::Admin | Scope::Provisioner(_) => return search(&user, &filter).await,
+        Scope::AllDatabases => from_views(&Catalog::of_views(&user.views), &filter).await?,
         Scope::Databases(names) => {
             let rows = html! { @for name in names { tr { td { (database_link(name)) } (shortcuts(name)) } } };
             card(
@@ -62,102 +110,119 @@ pub(crate) async fn show(user: User, Form(filter): Form<Filter>) -> Result<Page,
                 table(&["Name", "#Open"], rows, "Your token names no database."),
             )
         }
-        _ if user.sees_fleet() && filter.group.is_empty() => list_fleet(&user, &filter).await?,
-        Scope::Admin | Scope::AllDatabases => {
-            let place = if user.is_in_fleet() {
-                " · this server's groups only"
-            } else {
-                ""
-            };
-            search(&Catalog::of_views(&user.views), &filter, place).await?
-        }
+        Scope::Unlisted(prefix) => html! {
+            form.card.fields action={ (ROOT) "/open" } {
+                p.hint {
+                    "Your token cannot list databases. "
+                    @if !prefix.is_empty() { "It opens those whose names start with " code { (prefix) } "." }
+                }
+                label { "Name of a database" input name="search" value=(prefix) required autofocus autocapitalize="off"; }
+                .toolbar { button.primary { "Open" } }
+            }
+        },
     };
-    let actions = html! {
+    Ok(Page::new("Databases", content))
+}
+
+pub(crate) async fn open(Form(filter): Form<Filter>) -> Result<Redirect, Error> {
+    Ok(Redirect::to(&database_url(
+        &filter.search.trim().parse().map_err(Error::invalid)?,
+        "",
+    )))
+}
+
+async fn request(user: &User, filter: &Filter) -> Result<SearchDatabases, Error> {
+    let given = |text: &str| Some(text.trim().to_owned()).filter(|text| !text.is_empty());
+    let either = |yes: &str, no: &str| {
+        [yes, no]
+            .contains(&filter.kind.as_str())
+            .then_some(filter.kind == yes)
+    };
+    let parent = match given(&filter.parent) {
+        Some(name) => Some(
+            user.client
+                .get_database(&name.parse().map_err(Error::invalid)?)
+                .await?
+                .id,
+        ),
+        None => None,
+    };
+    let last_page = SearchDatabases::DEPTH_MAX as usize / Pager::ROWS;
+    Ok(SearchDatabases {
+        text: given(&filter.search.to_lowercase()),
+        labels: given(&Vec::from_iter(filter.labels.split(',').map(str::trim)).join(",")),
+        group: given(&filter.group)
+            .map(|name| name.parse())
+            .transpose()
+            .map_err(Error::invalid)?,
+        blocked: either(KINDS[0], KINDS[1]),
+        branches: either(KINDS[2], KINDS[3]),
+        parents: parent.map(|id| id.to_string()),
+        schema: given(&filter.schema),
+        order: filter.order().0,
+        offset: ((filter.page.unwrap_or(1).clamp(1, last_page) - 1) * Pager::ROWS) as u32,
+        limit: Some(Pager::ROWS as u32),
+        ..SearchDatabases::default()
+    })
+}
+
+async fn search(user: &User, filter: &Filter) -> Result<Page, Error> {
+    let found = async {
+        Ok::<_, Error>(
+            user.client
+                .search_databases(&request(user, filter).await?)
+                .await?,
+        )
+    };
+    let (found, refusal) = match found.await {
+        Ok(found) => (found, None),
+        // The form stays, so that the user can correct it.
+        Err(error) if error.status().as_u16() == 400 || error.status().as_u16() == 404 => {
+            (Default::default(), Some(error))
+        }
+        Err(error) => return Err(error),
+    };
+    let pager = Pager::new(
+        filter.page,
+        found.total.min(SearchDatabases::DEPTH_MAX.into()) as usize,
+    );
+    let title = format!(
+        "{} · {}",
+        format::counted(found.total, "database"),
+        format::size(found.size_bytes)
+    );
+    let headings = [
+        "Name",
+        "State",
+        "Labels",
+        "Schema",
+        "Group",
+        "#Size",
+        "#Requests",
+        "#Rows read",
+        "#Open",
+    ];
+    let rows = html! { @for found in &found.databases { (row(found)) } };
+    let content = html! {
         .toolbar {
             a.button.primary href={ (ROOT) "/new" } { "New database" }
             a.button href={ (ROOT) "/dropped" } { "Dropped databases" }
         }
+        (filter_form(filter, found.groups.iter().map(ToString::to_string).collect()))
+        .stack {
+            @if let Some(error) = &refusal { (error) }
+            (groups::missing(&found.missing_groups))
+            @if found.unread > 0 {
+                (notice(Tone::Info, format!("The schemas of {} are still being read.", format::counted(found.unread, "database"))))
+            }
+        }
+        (card(&title, table(&headings, rows, "No database matches.")))
+        p.hint { "Requests and rows are those of this month." }
+        (pager.links(&filter.pairs()))
     };
-    Ok(Page::new(
-        "Databases",
-        html! { @if user.scope == Scope::Admin { (actions) } (content) },
-    ))
-}
-
-async fn list_fleet(user: &User, filter: &Filter) -> Result<Markup, Error> {
-    let prefix = filter.search.trim().to_lowercase();
-    let request = ListDatabases {
-        prefix: Some(prefix.clone()).filter(|prefix| !prefix.is_empty()),
-        after: filter.after.clone(),
-        limit: Some(Pager::ROWS as u32),
-        partial: true,
-        ..ListDatabases::default()
-    };
-    let list = user.client.list_databases(&request).await?;
-    let entries = Vec::from_iter(list.databases.into_iter().map(|database| {
-        Entry {
-            database_id: database.id.to_string(),
-            state: serde_json::to_value(database.state)
-                .unwrap_or_default()
-                .as_str()
-                .unwrap_or_default()
-                .to_owned(),
-            group: database.group.into(),
-            name: database.name,
-            size_bytes: database.size_bytes,
-            created_at_ms: database.created_at_ms,
-            error: None,
-            block: database.controls.block.map(|block| block.label().to_owned()),
-        }
-    }));
-    Ok(html! {
-        form.toolbar role="search" action={ (ROOT) "/databases" } {
-            input type="search" name="search" value=(filter.search) placeholder="Start of the name" aria-label="Name";
-            button { "Search" }
-        }
-        @for group in &list.missing_groups {
-            (notice(Tone::Warn, format!("The list lacks the databases of the group {group}.")))
-        }
-        (card("Databases of the fleet", entry_table(&entries)))
-        @if let Some(after) = &list.next {
-            nav.pager aria-label="Pages" { a.button href=(query(&[("search", &prefix), ("after", after)])) { "Next" } }
-        }
-    })
-}
-
-async fn search(catalog: &Catalog, filter: &Filter, place: &str) -> Result<Markup, Error> {
-    let view = catalog.view("database_catalog");
-    let is_match = r#"(instr(name, lower(?1)) > 0 AND ?2 IN ('', "group"))"#;
-    let args = [filter.search.trim(), &filter.group];
-    let sql = format!(
-        r#"SELECT "group", sum({is_match}) AS databases, sum({is_match} * size_bytes) AS bytes
-           FROM {view} WHERE {NOT_DROPPED} GROUP BY 1"#
-    );
-    let groups: Vec<Matches> = catalog.rows(&sql, &args).await?;
-    let total: u64 = groups.iter().map(|group| group.databases).sum();
-    let bytes = groups.iter().map(|group| group.bytes).sum();
-
-    let pager = Pager::new(filter.page, total as usize);
-    let (.., order) = ORDERS
-        .into_iter()
-        .find(|order| order.0 == filter.order)
-        .unwrap_or(ORDERS[0]);
-    let sql = format!(
-        "SELECT * FROM {view} WHERE {NOT_DROPPED} AND {is_match} ORDER BY {order} LIMIT {} OFFSET {}",
-        Pager::ROWS,
-        pager.range().start
-    );
-    let entries: Vec<Entry> = catalog.rows(&sql, &args).await?;
-    let title = format!(
-        "{} · {}{place}",
-        format::counted(total, "database"),
-        format::size(bytes)
-    );
-    Ok(html! {
-        (filter_form(filter, groups.into_iter().map(|matches| matches.group).collect()))
-        (card(&title, entry_table(&entries)))
-        (pager.links(&[("search", &filter.search), ("group", &filter.group), ("order", &filter.order)]))
-    })
+    let page = Page::new("Databases", content);
+    let is_incomplete = found.unread > 0 || found.databases.iter().any(|found| found.schema.is_none());
+    Ok(if is_incomplete { page.live() } else { page })
 }
 
 fn filter_form(filter: &Filter, mut groups: Vec<String>) -> Markup {
@@ -166,48 +231,125 @@ fn filter_form(filter: &Filter, mut groups: Vec<String>) -> Markup {
     }
     html! {
         form.toolbar role="search" action={ (ROOT) "/databases" } {
-            input type="search" name="search"
-                value=(filter.search) placeholder="Search by name" aria-label="Name";
-            select name="group" aria-label="Group" {
-                option value="" { "All groups" }
-                (options(&groups, &filter.group))
+            input type="search" name="search" value=(filter.search) placeholder="Search by name" aria-label="Name";
+            input name="labels" value=(filter.labels) placeholder="Labels: plan=pro" aria-label="Labels";
+            input name="parent" value=(filter.parent) placeholder="Parent" aria-label="Parent";
+            input name="schema" value=(filter.schema) placeholder="Schema version" aria-label="Schema version";
+            select name="kind" aria-label="Kind" {
+                option value="" { "All kinds" }
+                (options(&KINDS.map(str::to_owned), &filter.kind))
             }
-            select name="order" aria-label="Order" {
-                @for (value, label, _) in ORDERS {
-                    option value=(value) selected[value == filter.order] { (label) }
-                }
-            }
+            select name="group" aria-label="Group" { option value="" { "All groups" } (options(&groups, &filter.group)) }
+            (orders(filter, |_| true))
             button { "Search" }
         }
     }
 }
 
-fn entry_table(entries: &[Entry]) -> Markup {
+fn orders(filter: &Filter, is_offered: fn(Option<&str>) -> bool) -> Markup {
+    html! {
+        select name="order" aria-label="Order" {
+            @for (value, label, ..) in ORDERS.into_iter().filter(|order| is_offered(order.3)) {
+                option value=(value) selected[value == filter.order] { (label) }
+            }
+        }
+    }
+}
+
+fn row(
+    FoundDatabase {
+        database,
+        schema,
+        requests,
+        rows_read,
+        ..
+    }: &FoundDatabase,
+) -> Markup {
+    let controls = &database.controls;
+    html! {
+        tr {
+            td {
+                (database_link(&database.name))
+                @if let Some(parent) = &database.parent {
+                    p.hint {
+                        "from "
+                        @match &parent.name {
+                            Some(name) => a href=(list_url(&[("parent", name.as_str())])) { (name) },
+                            None => "another database",
+                        }
+                    }
+                }
+            }
+            td {
+                @match &controls.block {
+                    Some(block) if database.state == DatabaseState::Active => span title=(block.reason) { (state(block.label())) },
+                    _ => (state(database.state.as_str())),
+                }
+                @if controls.delete_protection { " " (badge(Tone::Info, "protected")) }
+                @if let Some(at_ms) = database.expires_at_ms {
+                    " " span title=(format::time(at_ms)) { (badge(Tone::Warn, "expires")) }
+                }
+            }
+            td.labels { (labels(&controls.labels)) }
+            td {
+                @match schema {
+                    Some(schema) => {
+                        @let name = schema.version.as_ref().unwrap_or(&schema.fingerprint);
+                        a.short href=(list_url(&[("schema", name)])) title=(name) { (name) }
+                    }
+                    None => "…",
+                }
+            }
+            td { (database.group) }
+            td.number { (format::size(database.size_bytes)) }
+            td.number { (format::count(*requests)) }
+            td.number { (format::count(*rows_read)) }
+            (shortcuts(&database.name))
+        }
+    }
+}
+
+/// The view covers the whole fleet.
+async fn from_views(catalog: &Catalog, filter: &Filter) -> Result<Markup, Error> {
+    #[derive(Deserialize)]
+    struct Row {
+        name: DatabaseName,
+        stored_bytes: u64,
+        requests: u64,
+        total: u64,
+    }
+    let sql = format!(
+        "SELECT database_name AS name, stored_bytes, requests, count(*) OVER () AS total FROM {} \
+         WHERE instr(database_name, lower(?1)) > 0 ORDER BY {}, name LIMIT {} OFFSET {}",
+        catalog.view("database_usage"),
+        filter.order().1.unwrap_or("name"),
+        Pager::ROWS,
+        (filter.page.unwrap_or(1).clamp(1, u32::MAX as usize) - 1) * Pager::ROWS
+    );
+    let found: Vec<Row> = catalog.rows(&sql, &[filter.search.trim()]).await?;
+    let total = found.first().map_or(0, |row| row.total);
     let rows = html! {
-        @for entry in entries {
+        @for row in &found {
             tr {
-                td { (database_link(&entry.name)) }
-                td { (state(&entry.state)) @if let Some(block) = &entry.block { " " (state(block)) } }
-                td { (entry.group) }
-                td.number { (format::size(entry.size_bytes)) }
-                td.number { (format::time(entry.created_at_ms)) }
-                (shortcuts(&entry.name))
+                td { (database_link(&row.name)) }
+                td.number { (format::size(row.stored_bytes)) }
+                td.number { (format::count(row.requests)) }
+                (shortcuts(&row.name))
             }
         }
     };
-    table(
-        &["Name", "State", "Group", "#Size", "#Created", "#Open"],
-        rows,
-        "No database matches.",
-    )
+    let headings = ["Name", "#Size", "#Requests this month", "#Open"];
+    Ok(html! {
+        form.toolbar role="search" action={ (ROOT) "/databases" } {
+            input type="search" name="search" value=(filter.search) placeholder="Search by name" aria-label="Name";
+            (orders(filter, |sql| sql.is_some()))
+            button { "Search" }
+        }
+        (card(&format::counted(total, "database"), table(&headings, rows, "No database matches.")))
+        (Pager::new(filter.page, total as usize).links(&filter.pairs()))
+    })
 }
 
 fn shortcuts(name: &DatabaseName) -> Markup {
-    html! {
-        td.number {
-            a href=(database_url(name, "/data")) { "Data" } " · "
-            a href=(database_url(name, "/schema")) { "Schema" } " · "
-            a href=(database_url(name, "/sql")) { "SQL" }
-        }
-    }
+    html! { td.number { a href=(database_url(name, "/data")) { "Data" } " · " a href=(database_url(name, "/sql")) { "SQL" } } }
 }

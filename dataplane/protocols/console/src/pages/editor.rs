@@ -48,6 +48,7 @@ pub(crate) async fn show(database: Database, Form(selection): Form<Selection>) -
         .map(|name| format!("SELECT * FROM {} LIMIT 100;", crate::table::quoted(&name)));
     let content = html! {
         form.card.editor method="post" action=(database_url(&database.name, "/sql")) data-target="#results" {
+            pre #colours aria-hidden="true" {}
             textarea #sql name="sql" rows="8" aria-label="SQL" placeholder="SELECT * FROM sqlite_schema;"
                 autofocus spellcheck="false" autocapitalize="off" data-names=(database_url(&database.name, "/names")) {
                 (sql.unwrap_or_default())

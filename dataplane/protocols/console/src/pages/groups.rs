@@ -1,47 +1,52 @@
-//! The groups of this node, with their members, leader and replication lag.
+//! The groups of the server or the fleet, with their members, leader and replication lag.
 
 use crate::error::Error;
 use crate::extract::Admin;
 use crate::layout::Page;
+use crate::session::Scope;
+use crate::user::User;
 use crate::widgets::{Tone, badge, notice, optional, query, table};
 use crate::{ROOT, format};
-use futures::future::join_all;
 use maud::{Markup, html};
+use orion_api::GroupName;
 use orion_api::admin::{Group, Member, RaftState, Role};
-use orion_api::client::Client;
 
-pub(crate) async fn show(admin: Admin) -> Result<Page, Error> {
-    let groups = load(&admin).await?;
-    Ok(Page::new("Groups", html! { @for group in &groups { (section(group)) } }).live())
+pub(crate) async fn show(Admin(user): Admin) -> Result<Page, Error> {
+    let status = user.client.status().await?;
+    let content =
+        html! { (missing(&status.missing_groups)) @for group in &status.groups { (section(group)) } };
+    Ok(Page::new("Groups", content).live())
 }
 
-/// Returns each group as its leader sees it, because only the leader knows the lag. If the leader does not
-/// answer, this node's view stands in.
-pub(super) async fn load(Admin(user): &Admin) -> Result<Vec<Group>, Error> {
-    let peers = &user.peers();
-    let mut groups = user.client.list_groups().await?.groups;
-    groups.retain(|group| !group.ended);
-    let from_leader = |local: Group| async move {
-        let Some(leader) = local.leader.and_then(|id| peers.get(&id)) else {
-            return local;
-        };
-        let Ok(mut group) = leader.get_group(&local.name).await else {
-            return local;
-        };
-        group.troubles.retain(|problem| !local.troubles.contains(problem));
-        group.troubles.extend(local.troubles);
-        group
-    };
-    Ok(join_all(groups.into_iter().map(from_leader)).await)
+/// Says that a page lacks some groups of the fleet.
+pub(super) fn missing(groups: &[GroupName]) -> Markup {
+    html! {
+        @for group in groups {
+            (notice(Tone::Warn, format!("The group {group} does not answer, so this page lacks its part.")))
+        }
+    }
 }
 
 /// The names that a form offers as a group.
-pub(super) async fn names(client: &Client) -> Result<Vec<String>, Error> {
-    let groups = client.list_groups().await?.groups.into_iter();
-    Ok(groups
-        .filter(|group| !group.ended)
-        .map(|group| group.name.into())
-        .collect())
+pub(super) async fn names(user: &User) -> Result<Vec<String>, Error> {
+    Ok(match user.scope {
+        Scope::Admin if user.is_in_fleet() => user
+            .client
+            .fleet()
+            .await?
+            .groups
+            .into_iter()
+            .map(|it| it.name.into())
+            .collect(),
+        Scope::Admin => {
+            let groups = user.client.list_groups().await?.groups.into_iter();
+            groups
+                .filter(|group| !group.ended)
+                .map(|group| group.name.into())
+                .collect()
+        }
+        _ => Vec::new(),
+    })
 }
 
 /// The number of committed log entries that a member lacks.

@@ -2,7 +2,7 @@
 
 use super::{groups, restore, settings};
 use crate::error::Error;
-use crate::extract::{Admin, Database, Form};
+use crate::extract::{Database, Form, Manager};
 use crate::layout::Page;
 use crate::widgets::{card, database_url, options, query, table};
 use crate::{ROOT, format};
@@ -22,12 +22,17 @@ pub(crate) struct New {
     key: String,
 }
 
-pub(crate) async fn show_new(Admin(user): Admin) -> Result<Page, Error> {
-    let groups = groups::names(&user.client).await?;
+pub(crate) async fn show_new(Manager(user): Manager) -> Result<Page, Error> {
+    let groups = groups::names(&user).await?;
+    let prefix = if let crate::session::Scope::Provisioner(prefix) = &user.scope {
+        prefix.as_str()
+    } else {
+        ""
+    };
     let content = html! {
         form.card.fields method="post" action={ (ROOT) "/new" } data-target="#outcome" {
             input type="hidden" name="key" value=(OperationId::new_v4());
-            label { "Name" input name="name" required autofocus autocapitalize="off"; }
+            label { "Name" input name="name" value=(prefix) required autofocus autocapitalize="off"; }
             label { "Template" input name="template" placeholder="None: start empty" autocapitalize="off"; }
             label { "Labels" input name="labels" placeholder="plan=pro, region=eu"; }
             label { "Group" select name="group" { option value="" { "The server chooses" } (options(&groups, "")) } }
@@ -43,7 +48,7 @@ fn optional<T: FromStr<Err: ToString>>(text: &str) -> Result<Option<T>, Error> {
     text.map(str::parse).transpose().map_err(Error::invalid)
 }
 
-pub(crate) async fn create(Admin(user): Admin, Form(fields): Form<New>) -> Result<Redirect, Error> {
+pub(crate) async fn create(Manager(user): Manager, Form(fields): Form<New>) -> Result<Redirect, Error> {
     let request = CreateDatabase {
         template: optional(&fields.template)?,
         group: optional(&fields.group)?,
@@ -63,7 +68,7 @@ pub(crate) struct Confirmation {
 }
 
 pub(crate) async fn drop(
-    _: Admin,
+    _: Manager,
     Database { name, client }: Database,
     Form(fields): Form<Confirmation>,
 ) -> Result<Redirect, Error> {
@@ -91,7 +96,7 @@ pub(crate) struct Search {
 const LISTS_MAX: usize = 20;
 
 pub(crate) async fn show_dropped(
-    Admin(user): Admin,
+    Manager(user): Manager,
     Form(Search { search, after }): Form<Search>,
 ) -> Result<Page, Error> {
     let prefix = Some(search.trim().to_lowercase()).filter(|prefix| !prefix.is_empty());
@@ -155,7 +160,7 @@ pub(crate) struct Undrop {
 }
 
 pub(crate) async fn undrop(
-    Admin(user): Admin,
+    Manager(user): Manager,
     Form(Undrop { name, key }): Form<Undrop>,
 ) -> Result<Response, Error> {
     let request = StartRestore {
@@ -168,6 +173,7 @@ pub(crate) async fn undrop(
         version: None,
         copy: false,
         ttl_ms: None,
+        schema_only: false,
     };
     restore::advance(&user.client, &request).await
 }

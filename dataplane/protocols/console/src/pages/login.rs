@@ -10,6 +10,7 @@ use axum::response::{AppendHeaders, Html, IntoResponse, Redirect, Response};
 use http::header::SET_COOKIE;
 use http::{HeaderMap, StatusCode};
 use maud::{Markup, Render, html};
+use orion_api::admin::ListDatabases;
 use orion_api::client::Client;
 use orion_api::{DatabaseName, Kind};
 use serde::Deserialize;
@@ -107,9 +108,27 @@ async fn scope(client: &Client, token: &str) -> Result<Scope, Error> {
     };
     // "Forbidden" means that the group's keys accept the token.
     let is_valid = refusal.kind() == Kind::Forbidden;
-    let Claims { count, names } = Claims::of(token);
+    let Claims { count, names, prefix } = Claims::of(token);
+    let nothing = ListDatabases {
+        limit: Some(1),
+        local: true,
+        ..ListDatabases::default()
+    };
+    if is_valid && client.list_databases(&nothing).await.is_ok() {
+        return Ok(Scope::Provisioner(prefix.unwrap_or_default()));
+    }
     match (count, names.first()) {
-        (0, _) if is_valid => Ok(Scope::AllDatabases),
+        (0, _) if is_valid => Ok(match prefix {
+            None if check_access(&client.with_database(DatabaseName::VIEWS))
+                .await
+                .is_ok() =>
+            {
+                Scope::AllDatabases
+            }
+            // The server may derive a database from other claims.
+            None if let Ok(names) = name_of_only_database(client).await => Scope::Databases(names),
+            prefix => Scope::Unlisted(prefix.unwrap_or_default()),
+        }),
         (1, None) => Ok(Scope::Databases(name_of_only_database(client).await?)),
         _ if is_valid => Ok(Scope::Databases(names)),
         (_, None) => Err(refusal.into()),

@@ -1,24 +1,28 @@
 //! The moves of all databases, with the running ones first.
 
+use super::groups::missing;
+use crate::error::Error;
 use crate::extract::{Admin, Form};
+use crate::format;
 use crate::layout::Page;
 use crate::widgets::{Paged, Pager, card, database_link, optional, state, table};
-use crate::{Shared, format};
 use maud::{Markup, html};
-use orion_api::admin::{Operation, OperationStatus};
+use orion_api::admin::{Operation, OperationStatus, Status};
 use std::cmp::Reverse;
 
-pub(crate) async fn show(console: Shared, _: Admin, Form(Paged { page }): Form<Paged>) -> Page {
-    let mut moves = console.host.moves();
+pub(crate) async fn show(Admin(user): Admin, Form(Paged { page }): Form<Paged>) -> Result<Page, Error> {
+    let Status {
+        mut moves,
+        missing_groups,
+        ..
+    } = user.client.status().await?;
     moves.sort_by_key(|it| (it.status != OperationStatus::Running, Reverse(it.created_at_ms)));
     let running = moves.partition_point(|it| it.status == OperationStatus::Running);
     let pager = Pager::new(page, moves.len());
     let title = format!("{running} running · {} ended", moves.len() - running);
-    Page::new(
-        "Moves",
-        html! { (card(&title, list(&moves[pager.range()]))) (pager.links(&[])) },
-    )
-    .live()
+    let content =
+        html! { (missing(&missing_groups)) (card(&title, list(&moves[pager.range()]))) (pager.links(&[])) };
+    Ok(Page::new("Moves", content).live())
 }
 
 pub(super) fn list(moves: &[Operation]) -> Markup {

@@ -13,7 +13,7 @@ use crate::widgets::{card, database_url, figure, optional, table};
 use crate::{ROOT, Shared, format};
 use axum::response::{IntoResponse, Redirect, Response};
 use maud::{Markup, html};
-use orion_api::admin::{Group, OperationStatus};
+use orion_api::admin::{Group, OperationStatus, Status};
 use std::collections::BTreeSet;
 
 pub(crate) async fn show(console: Shared, user: User) -> Result<Response, Error> {
@@ -24,19 +24,21 @@ pub(crate) async fn show(console: Shared, user: User) -> Result<Response, Error>
         }
         _ => return Ok(Redirect::to(&format!("{ROOT}/databases")).into_response()),
     };
-    let groups = groups::load(&admin).await?;
+    let Status {
+        groups,
+        moves,
+        missing_groups,
+        ..
+    } = admin.0.client.status().await?;
     let nodes = BTreeSet::from_iter(
         groups
             .iter()
             .flat_map(|group| &group.members)
             .map(|member| member.node),
     );
-    let running = console
-        .host
-        .moves()
-        .into_iter()
-        .filter(|it| it.status == OperationStatus::Running);
+    let running = moves.iter().filter(|it| it.status == OperationStatus::Running);
     let content = html! {
+        (groups::missing(&missing_groups))
         dl.figures {
             (figure("Databases", format::count(groups.iter().map(|group| group.databases).sum())))
             (figure("Groups", groups.len()))
@@ -73,7 +75,7 @@ fn charts(intervals: &[Interval]) -> Result<Markup, Error> {
             p.hint {
                 @match newest {
                     Some(newest) => {
-                        "Measured on " (format::counted(newest.nodes, "node")) " while this page is in use."
+                        "Measured on " (format::counted(newest.nodes, "node")) " of the server that answers, while this page is in use."
                     }
                     None => "Collecting the first samples…",
                 }

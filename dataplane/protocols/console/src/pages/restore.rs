@@ -5,9 +5,10 @@
 
 use super::groups;
 use crate::error::Error;
-use crate::extract::{Admin, Database, Form};
+use crate::extract::{Database, Form, Manager};
 use crate::format;
 use crate::layout::Page;
+use crate::user::User;
 use crate::widgets::{Tone, database_url, notice, options};
 use axum::response::{IntoResponse, Redirect, Response};
 use chrono::NaiveDateTime;
@@ -23,17 +24,22 @@ pub(crate) struct Fields {
     group: String,
     key: String,
     time: Option<String>,
+    #[serde(default)]
+    ttl: String,
+    schema_only: Option<String>,
 }
 
-pub(crate) async fn show_branch(_: Admin, database: Database) -> Result<Page, Error> {
+pub(super) async fn branch_form(user: &User, database: &Database) -> Result<Markup, Error> {
     let introduction = html! {
         h2 { "Branch this database" }
         p.hint { "A branch is a new database that starts with the present state. The two are independent." }
+        label { "Time to live" input name="ttl" placeholder="None, or a time such as 12h or 7d"; }
+        label.check { input type="checkbox" name="schema_only"; "Only the schema, without the rows" }
     };
-    form(&database, "Branch", introduction).await
+    form(user, database, "branch", introduction).await
 }
 
-pub(crate) async fn show_restore(_: Admin, database: Database) -> Result<Page, Error> {
+pub(crate) async fn show_restore(Manager(user): Manager, database: Database) -> Result<Page, Error> {
     let history = database.client.history(&database.name, Duration::ZERO).await?;
     let Some(earliest_ms) = history.earliest_ms else {
         let text = "No earlier state can be restored. Either the database is new, or the log archive is off.";
@@ -56,13 +62,21 @@ pub(crate) async fn show_restore(_: Admin, database: Database) -> Result<Page, E
                 value={ (latest.date()) "T" (latest.time()) } required;
         }
     };
-    form(&database, "Restore", introduction).await
+    Ok(Page::of_database(
+        &database.name,
+        "Restore",
+        form(&user, &database, "restore", introduction).await?,
+    ))
 }
 
-async fn form(Database { name, client }: &Database, tab: &str, introduction: Markup) -> Result<Page, Error> {
-    let groups = groups::names(client).await?;
-    let action = tab.to_lowercase();
-    let content = html! {
+async fn form(
+    user: &User,
+    Database { name, .. }: &Database,
+    action: &str,
+    introduction: Markup,
+) -> Result<Markup, Error> {
+    let groups = groups::names(user).await?;
+    Ok(html! {
         form.card.fields method="post" action={ (database_url(name, "/")) (action) } data-target="#outcome" {
             (introduction)
             input type="hidden" name="key" value=(OperationId::new_v4());
@@ -74,12 +88,11 @@ async fn form(Database { name, client }: &Database, tab: &str, introduction: Mar
             div #outcome .stack {}
             .toolbar { button.primary { "Start " (action) } }
         }
-    };
-    Ok(Page::of_database(name, tab, content))
+    })
 }
 
 pub(crate) async fn submit(
-    _: Admin,
+    _: Manager,
     source: Database,
     Form(fields): Form<Fields>,
 ) -> Result<Response, Error> {
@@ -89,10 +102,11 @@ pub(crate) async fn submit(
         database: CreateDatabase {
             // A second attempt with other settings must not be answered with the job of the first.
             idempotency_key: Some(format!(
-                "{}/{}/{}",
+                "{}/{}/{}/{}",
                 fields.key,
                 fields.group,
-                time_ms.unwrap_or(0)
+                time_ms.unwrap_or(0),
+                fields.schema_only.is_some()
             )),
             group: group.transpose().map_err(Error::invalid)?,
             ..CreateDatabase::named(fields.name.trim().parse().map_err(Error::invalid)?)
@@ -101,7 +115,8 @@ pub(crate) async fn submit(
         time_ms,
         version: None,
         copy: false,
-        ttl_ms: None,
+        ttl_ms: parse_ttl(&fields.ttl)?,
+        schema_only: fields.schema_only.is_some(),
     };
     advance(&source.client, &request).await
 }
@@ -114,14 +129,22 @@ pub(super) async fn advance(client: &Client, request: &StartRestore) -> Result<R
         (None, JobPhase::Completed) => {
             Ok(Redirect::to(&database_url(&request.database.name, "")).into_response())
         }
-        (None, _) => Ok(Page::new("Copying", progress(&job)).into_response()),
+        (None, _) => Ok(Page::new("Copying", progress(&job, "outcome")).into_response()),
     }
 }
 
-fn progress(job: &Job) -> Markup {
+/// An empty field means no time to live.
+pub(super) fn parse_ttl(text: &str) -> Result<Option<u64>, Error> {
+    let text = Some(text.trim()).filter(|text| !text.is_empty());
+    text.map(orion_api::parse_duration_ms)
+        .transpose()
+        .map_err(Error::invalid)
+}
+
+pub(super) fn progress(job: &Job, id: &str) -> Markup {
     let is_measured = matches!(job.phase, JobPhase::Reading | JobPhase::Storing) && job.total_bytes > 0;
     html! {
-        div #outcome .stack data-repeat {
+        div id=(id) .stack data-repeat {
             (notice(Tone::Info, html! {
                 "Copying (" (job.phase.as_str()) "). Keep this page open until the copy is complete."
             }))

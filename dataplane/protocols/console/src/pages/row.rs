@@ -100,7 +100,7 @@ fn is_gone() -> Error {
 }
 
 /// A value's kind, and its text as a browser sends it back.
-fn shown(value: &Value) -> (&'static str, String) {
+pub(super) fn shown(value: &Value) -> (&'static str, String) {
     match value {
         Value::Null => ("null", String::new()),
         Value::Integer(number) => ("integer", number.to_string()),
@@ -115,7 +115,7 @@ fn shown(value: &Value) -> (&'static str, String) {
     }
 }
 
-fn parsed(kind: &str, text: &str) -> Result<Value, &'static str> {
+pub(super) fn parsed(kind: &str, text: &str) -> Result<Value, &'static str> {
     match kind {
         "text" => Ok(Value::Text(text.to_owned())),
         "integer" => text
@@ -152,7 +152,7 @@ fn parsed(kind: &str, text: &str) -> Result<Value, &'static str> {
 }
 
 /// The kind that a field gets when the user types into one without a value.
-fn usual_kind(column: &Column) -> &'static str {
+pub(super) fn usual_kind(column: &Column) -> &'static str {
     let has = |parts: &[&str]| parts.iter().any(|part| column.kind.contains(part));
     match () {
         () if has(&["INT"]) => "integer",

@@ -1,7 +1,7 @@
 //! The form for a database's limits, quotas, block, protection and labels.
 
 use crate::error::Error;
-use crate::extract::{Admin, Database, Form};
+use crate::extract::{Database, Form, Manager};
 use crate::layout::Page;
 use crate::widgets::{Tone, database_url, notice};
 use maud::{Markup, html};
@@ -114,7 +114,7 @@ fn texts(database: &admin::Database) -> HashMap<&'static str, String> {
     numbers.chain(others).collect()
 }
 
-pub(crate) async fn show(_: Admin, Database { name, client }: Database) -> Result<Page, Error> {
+pub(crate) async fn show(_: Manager, Database { name, client }: Database) -> Result<Page, Error> {
     Ok(page(&client.get_database(&name).await?, Markup::default()))
 }
 
@@ -169,7 +169,7 @@ fn page(database: &admin::Database, message: Markup) -> Page {
 
 /// Changes only what the user has changed, so a limit that follows the server's default goes on doing so.
 pub(crate) async fn save(
-    _: Admin,
+    _: Manager,
     Database { name, client }: Database,
     Form(fields): Form<HashMap<String, String>>,
 ) -> Result<Page, Error> {

@@ -1,4 +1,4 @@
-//! The standbys that this node's groups hold, with those that need attention first.
+//! The standbys of the server or the fleet, with those that need attention first.
 
 use crate::error::Error;
 use crate::extract::{Admin, Form};
@@ -6,15 +6,20 @@ use crate::format;
 use crate::layout::Page;
 use crate::widgets::{Paged, Pager, card, optional, state, table};
 use maud::{Markup, html};
-use orion_api::admin::{Standby, StandbyState};
+use orion_api::admin::{Standby, StandbyState, Status};
 
 pub(crate) async fn show(Admin(user): Admin, Form(Paged { page }): Form<Paged>) -> Result<Page, Error> {
-    let mut standbys = user.client.all_standbys().await?.standbys;
+    let Status {
+        mut standbys,
+        standbys_total,
+        missing_groups,
+        ..
+    } = user.client.status().await?;
     standbys.sort_by_key(|standby| standby.state == StandbyState::Fresh);
     let unfit = standbys.partition_point(|standby| standby.state != StandbyState::Fresh);
     let pager = Pager::new(page, standbys.len());
-    let title = format!("{} fresh · {unfit} not fresh", standbys.len() - unfit);
-    let content = html! { (card(&title, list(&standbys[pager.range()]))) (pager.links(&[])) };
+    let title = format!("{} fresh · {unfit} not fresh", standbys_total as usize - unfit);
+    let content = html! { (super::groups::missing(&missing_groups)) (card(&title, list(&standbys[pager.range()]))) (pager.links(&[])) };
     Ok(Page::new("Standbys", content).live())
 }
 
@@ -42,5 +47,5 @@ pub(super) fn list(standbys: &[Standby]) -> Markup {
         "#Lag",
         "#Last verified",
     ];
-    table(&headings, rows, "No standbys are held on these servers.")
+    table(&headings, rows, "There are no standbys.")
 }

@@ -34,17 +34,7 @@ enum Step {
 
 pub(crate) async fn show(Admin(user): Admin, Database { name, client }: Database) -> Result<Page, Error> {
     let current = client.get_database(&name).await?.group;
-    let mut others = match user.sees_fleet() {
-        true => Vec::from_iter(
-            client
-                .fleet()
-                .await?
-                .groups
-                .into_iter()
-                .map(|group| group.name.into()),
-        ),
-        false => groups::names(&client).await?,
-    };
+    let mut others = groups::names(&user).await?;
     others.retain(|group| group != current.as_str());
     let content = html! {
         form.card.fields method="post" action=(database_url(&name, "/move")) data-target="#outcome" {
