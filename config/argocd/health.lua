@@ -1,4 +1,4 @@
--- The health of a Fleet, ReplicationGroup, Database or PlacementMove for Argo CD, which passes the object in `obj`.
+-- The health of any of Orion's kinds for Argo CD, which passes the object in `obj`.
 local status = obj.status or {}
 local conditions = {}
 for _, condition in ipairs(status.conditions or {}) do
@@ -38,8 +38,8 @@ end
 if is_true(ready) then
   return { status = "Healthy", message = status.message }
 end
--- A user has stopped the group.
-if ready.reason == "Hibernated" or ready.reason == "Fenced" then
+-- A user has stopped the group, or paused the rollout.
+if ready.reason == "Hibernated" or ready.reason == "Fenced" or ready.reason == "RolloutPaused" then
   return health("Suspended", ready)
 end
 return health("Progressing", ready)

@@ -18,6 +18,7 @@ pub mod duration;
 pub mod fleet;
 pub mod group;
 pub mod metadata;
+pub mod migration_rollout;
 pub mod placement_move;
 pub mod quantity;
 pub mod reference;
@@ -28,6 +29,7 @@ pub use database::{Database, DatabaseSpec, DatabaseStatus};
 pub use duration::Duration;
 pub use fleet::{Fleet, FleetSpec, FleetStatus};
 pub use group::{ReplicationGroup, ReplicationGroupSpec, ReplicationGroupStatus};
+pub use migration_rollout::{MigrationRollout, MigrationRolloutSpec, MigrationRolloutStatus};
 pub use placement_move::{PlacementMove, PlacementMoveSpec, PlacementMoveStatus};
 pub use quantity::Quantity;
 

@@ -95,6 +95,7 @@ fn reasons() -> Vec<String> {
         include_str!("../src/fleet/status.rs"),
         include_str!("../src/group/status.rs"),
         include_str!("../src/database/status.rs"),
+        include_str!("../src/migration_rollout/status.rs"),
         include_str!("../src/placement_move/status.rs"),
     ];
     let modules = sources

@@ -30,7 +30,7 @@ rules:
 {{- end }}
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
-  resourceNames: [replicationgroups.orion-db.dev, databases.orion-db.dev, placementmoves.orion-db.dev, fleets.orion-db.dev]
+  resourceNames: [replicationgroups.orion-db.dev, databases.orion-db.dev, placementmoves.orion-db.dev, fleets.orion-db.dev, migrationrollouts.orion-db.dev]
   verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

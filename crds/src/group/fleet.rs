@@ -53,7 +53,7 @@ pub enum DrainTo {
 pub enum Rebalance {
     /// The plan moves no database out of the group or into it.
     Off,
-    /// The plan is only shown, by `orion db fleet` and the console.
+    /// The plan is only shown, by `orion fleet` and the console.
     #[default]
     Plan,
     /// The planned moves out of the group are carried out.

@@ -3,7 +3,8 @@
 use super::tidy::tidy;
 use super::{Rule, yaml};
 use crate::{
-    API_GROUP, Database, Fleet, NOT_OBSERVED, PlacementMove, ReplicationGroup, database, fleet, group,
+    API_GROUP, Database, Fleet, MigrationRollout, NOT_OBSERVED, PlacementMove, ReplicationGroup, database,
+    fleet, group,
 };
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::CustomResourceExt;
@@ -14,6 +15,7 @@ pub fn crds() -> Result<Vec<Value>, serde_json::Error> {
     Ok(vec![
         finished(Database::crd(), &database::ROOT_RULES)?,
         finished(Fleet::crd(), &fleet::ROOT_RULES)?,
+        finished(MigrationRollout::crd(), &[])?,
         finished(PlacementMove::crd(), &[])?,
         finished(ReplicationGroup::crd(), &group::ROOT_RULES)?,
     ])

@@ -4,6 +4,7 @@
 mod database;
 mod fleet;
 mod group;
+mod migration_rollout;
 mod placement_move;
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;

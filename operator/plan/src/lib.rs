@@ -32,6 +32,7 @@ mod planner;
 mod policies;
 mod progress;
 mod restore;
+mod rollout;
 mod rotation;
 mod script;
 mod secrets;
@@ -67,6 +68,7 @@ pub use restore::{
     HISTORY_AGE_MAX, Origin, OriginSeen, RemoteVersion, RestoreAttempts, RestoreOutcome, RestoreSeen,
     names_point, needed_parent, needs_origin, origin_id, restore_delay,
 };
+pub use rollout::{RolloutObserved, RolloutStep, RolloutStepAction, plan_rollout, rollout_request};
 pub use rotation::Rotation;
 pub use secrets::{keys_secret_name, main_secret_name, shared_secret};
 pub use seen::Seen;

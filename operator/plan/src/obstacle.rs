@@ -1,6 +1,7 @@
 //! Why a move cannot start. PlacementMoves, changes of `spec.groupRef` and drains share these checks.
 
 use orion_api::admin::{Refusal, RefusalReason};
+use orion_api::{Code, Kind};
 use orion_crds::placement_move::reason;
 use orion_crds::reference::GroupRef;
 
@@ -30,6 +31,16 @@ impl Obstacle {
         Obstacle {
             is_final: true,
             ..Obstacle::passing(reason, message)
+        }
+    }
+
+    /// A server's error for a request about a rollout.
+    pub fn of_rollout(code: Option<Code>, message: String) -> Obstacle {
+        match code.map(Code::kind) {
+            Some(Kind::Invalid | Kind::NotFound | Kind::Conflict | Kind::TooLarge | Kind::Quota) => {
+                Obstacle::passing(reason::REFUSED, message)
+            }
+            _ => Obstacle::passing(reason::GROUP_NOT_READY, message),
         }
     }
 

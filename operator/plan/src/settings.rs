@@ -23,7 +23,7 @@ pub struct SettingsPlan {
     pub start_witnessed: Option<ChangePlacement>,
     /// The next value of `status.handledDrain`.
     pub handled_drain: Option<bool>,
-    /// Whether the group is to be emptied, by its spec or by `orion db groups drain`.
+    /// Whether the group is to be emptied, by its spec or by `orion group drain`.
     pub is_draining: bool,
     /// The values of the spec that are not carried out, each with what to write instead.
     pub unsupported: Vec<String>,

@@ -19,7 +19,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::Client;
 use orion_api::admin::Topology;
 use orion_crds::reference::GroupRef;
-use orion_crds::{Database, Fleet, PlacementMove, ReplicationGroup};
+use orion_crds::{Database, Fleet, MigrationRollout, PlacementMove, ReplicationGroup};
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -46,9 +46,11 @@ pub enum Target {
     Database(ObjectKey),
     /// A PlacementMove.
     Move(ObjectKey),
+    /// A MigrationRollout.
+    Rollout(ObjectKey),
     /// The databases of a namespace.
     Namespace(String),
-    /// The Databases whose migrations are in a ConfigMap, and the group that the ConfigMap's label names.
+    /// The objects whose migrations are in a ConfigMap, and the group that the ConfigMap's label names.
     ConfigMap(ObjectKey, Option<String>),
 }
 
@@ -124,6 +126,8 @@ pub struct Caches {
     pub databases: Store<Database>,
     /// PlacementMoves.
     pub moves: Store<PlacementMove>,
+    /// MigrationRollouts.
+    pub rollouts: Store<MigrationRollout>,
     /// StatefulSets of members, without their templates.
     pub sets: Store<StatefulSet>,
     /// Pods of members, without their specs but for the machine.
@@ -257,6 +261,14 @@ impl Caches {
         watches::strip_move(&mut object);
         let metadata = object.metadata.clone();
         self.moves
+            .put(ObjectKey::of(&metadata), Entry::new(&metadata, object));
+    }
+
+    /// Stores the API server's answer to a write of a MigrationRollout.
+    pub(crate) fn wrote_rollout(&self, mut object: MigrationRollout) {
+        watches::strip(&mut object);
+        let metadata = object.metadata.clone();
+        self.rollouts
             .put(ObjectKey::of(&metadata), Entry::new(&metadata, object));
     }
 

@@ -60,6 +60,7 @@ pub(super) async fn run(caches: Arc<Caches>, client: Client, wake: Wake, synced:
     watches.full(&all, |caches| &caches.groups, strip_group);
     watches.full(&all, |caches| &caches.databases, strip_database);
     watches.full(&all, |caches| &caches.moves, strip_move);
+    watches.full(&all, |caches| &caches.rollouts, strip);
     watches.full(&members, |caches| &caches.sets, strip_set);
     watches.full(&members, |caches| &caches.pods, strip_pod);
     watches.full(&members, |caches| &caches.claims, strip::<PersistentVolumeClaim>);
@@ -243,6 +244,7 @@ fn target<K: Resource<DynamicType = ()>, T>(key: &ObjectKey, entry: &Entry<T>) -
         "ReplicationGroup" => Some(Target::Group(key.clone())),
         "Database" => Some(Target::Database(key.clone())),
         "PlacementMove" => Some(Target::Move(key.clone())),
+        "MigrationRollout" => Some(Target::Rollout(key.clone())),
         "ConfigMap" => Some(Target::ConfigMap(key.clone(), entry.group.clone())),
         _ => labelled(key, entry),
     }

@@ -8,7 +8,7 @@ mod queue;
 use crate::cache::{Caches, Entry, ObjectKey, Scope, Target, Wake, home_of};
 use crate::effects::{
     Endpoint, Error, Events, Shared, Writes, reconcile_database, reconcile_fleet, reconcile_group,
-    reconcile_move,
+    reconcile_move, reconcile_rollout,
 };
 use crate::metrics::{Kind, Metrics};
 use crate::names;
@@ -96,6 +96,7 @@ pub struct Queues {
     databases: Queue<ObjectKey>,
     moves: Queue<ObjectKey>,
     fleets: Queue<ObjectKey>,
+    rollouts: Queue<ObjectKey>,
     /// INVARIANT: nothing is queued before this replica leads. A long-running standby would otherwise
     /// accumulate the names of all objects that ever existed. Tested by
     /// `of_two_replicas_one_acts_and_the_other_takes_over`.
@@ -110,6 +111,7 @@ impl Queues {
             Kind::Database => self.databases.depth(),
             Kind::Move => self.moves.depth(),
             Kind::Fleet => self.fleets.depth(),
+            Kind::Rollout => self.rollouts.depth(),
         }
     }
 }
@@ -194,6 +196,13 @@ impl Controller {
             .chain(databases)
             .chain(moves)
             .chain(fleets)
+            .chain(
+                caches
+                    .rollouts
+                    .names(|_, _| true)
+                    .into_iter()
+                    .map(Target::Rollout),
+            )
             .for_each(&*self.shared.wake);
     }
 
@@ -201,31 +210,19 @@ impl Controller {
     pub async fn work(&self, stop: &CancellationToken) {
         self.synced().await;
         self.open_queues();
-        let groups = Worker {
-            kind: Kind::Group,
-            queue: &self.queues.groups,
+        let (queues, shared) = (&self.queues, || Arc::clone(&self.shared));
+        let worker = |kind, queue| Worker {
+            kind,
+            queue,
             metrics: &self.shared.metrics,
         };
-        let databases = Worker {
-            kind: Kind::Database,
-            queue: &self.queues.databases,
-            metrics: &self.shared.metrics,
-        };
-        let moves = Worker {
-            kind: Kind::Move,
-            queue: &self.queues.moves,
-            metrics: &self.shared.metrics,
-        };
-        let fleets = Worker {
-            kind: Kind::Fleet,
-            queue: &self.queues.fleets,
-            metrics: &self.shared.metrics,
-        };
-        let fleet_worker = fleets.run(stop, |key| fleet(Arc::clone(&self.shared), key));
-        let group_worker = groups.run(stop, |key| group(Arc::clone(&self.shared), key));
-        let database_worker = databases.run(stop, |key| database(Arc::clone(&self.shared), key));
-        let move_worker = moves.run(stop, |key| placement_move(Arc::clone(&self.shared), key));
-        tokio::join!(group_worker, database_worker, move_worker, fleet_worker);
+        tokio::join!(
+            worker(Kind::Group, &queues.groups).run(stop, |key| group(shared(), key)),
+            worker(Kind::Database, &queues.databases).run(stop, |key| database(shared(), key)),
+            worker(Kind::Move, &queues.moves).run(stop, |key| placement_move(shared(), key)),
+            worker(Kind::Fleet, &queues.fleets).run(stop, |key| fleet(shared(), key)),
+            worker(Kind::Rollout, &queues.rollouts).run(stop, |key| migration_rollout(shared(), key)),
+        );
     }
 }
 
@@ -272,6 +269,7 @@ fn wake(caches: &Arc<Caches>, queues: &Arc<Queues>) -> Wake {
         match target {
             Target::Database(key) => add_database(key),
             Target::Fleet(key) => queues.fleets.add(key, None),
+            Target::Rollout(key) => queues.rollouts.add(key, None),
             Target::Move(key) => {
                 // One lane for each namespace, so that a tenant's moves do not hold up those of others.
                 let lane = ObjectKey::new(&key.namespace, "");
@@ -289,6 +287,16 @@ fn wake(caches: &Arc<Caches>, queues: &Arc<Queues>) -> Wake {
                 };
                 let users = caches.upgrade().map(|caches| caches.databases.names(names_it));
                 users.into_iter().flatten().for_each(add_database);
+                let rollouts = caches.upgrade().map(|caches| {
+                    caches.rollouts.names(|own, entry| {
+                        own.namespace == key.namespace
+                            && entry.value.spec.migrations.config_map.name == key.name
+                    })
+                });
+                rollouts
+                    .into_iter()
+                    .flatten()
+                    .for_each(|rollout| queues.rollouts.add(rollout, None));
                 if let Some(group) = group {
                     queues.groups.add(ObjectKey::new(&key.namespace, &group), None);
                 }
@@ -348,6 +356,13 @@ async fn placement_move(shared: Arc<Shared>, key: ObjectKey) -> Result<Option<Du
     }
 }
 
+async fn migration_rollout(shared: Arc<Shared>, key: ObjectKey) -> Result<Option<Duration>, Error> {
+    match shared.caches.rollouts.get(&key) {
+        Some(object) => reconcile_rollout(&shared, &object).await.map(Some),
+        None => Ok(None),
+    }
+}
+
 /// Reconciles the objects of one kind.
 struct Worker<'a> {
     kind: Kind,
@@ -358,7 +373,7 @@ struct Worker<'a> {
 type Reconciled = (ObjectKey, Duration, Result<Option<Duration>, Error>);
 
 impl Worker<'_> {
-    async fn run<F>(&self, stop: &CancellationToken, reconcile: impl Fn(ObjectKey) -> F)
+    async fn run<F>(self, stop: &CancellationToken, reconcile: impl Fn(ObjectKey) -> F)
     where
         F: Future<Output = Result<Option<Duration>, Error>> + Send + 'static,
     {

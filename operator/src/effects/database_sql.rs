@@ -1,7 +1,7 @@
 //! Observes and runs a Database's [`SqlTask`]s: its change feed and its migrations.
 
-use super::Error;
 use super::database::Reconciler;
+use super::{Error, Shared};
 use crate::cache::{ObjectKey, version};
 use futures::future::BoxFuture;
 use http::HeaderValue;
@@ -36,39 +36,44 @@ impl Drop for End {
     }
 }
 
+/// The migrations of a ConfigMap. Only a name that the watch has seen is requested, so an invalid one never
+/// goes into a URL.
+pub(super) async fn summary(
+    shared: &Shared,
+    key: &ObjectKey,
+) -> Result<Result<MigrationSummary, String>, Error> {
+    let missing = || Err(format!("ConfigMap {} does not exist", key.name));
+    let summaries = &shared.kept.migration_summaries;
+    let Some(entry) = shared.caches.config_maps.entry(key) else {
+        return Ok(missing());
+    };
+    if let Some(known) = summaries.get(&key.to_string(), entry.version) {
+        return Ok(known);
+    }
+    let found = config_map(shared, key).await?;
+    Ok(found.map_or_else(missing, |found| {
+        summaries.insert(key.to_string(), version(&found.metadata), found)
+    }))
+}
+
+pub(super) async fn config_map(shared: &Shared, key: &ObjectKey) -> Result<Option<ConfigMap>, Error> {
+    Ok(Api::namespaced(shared.client.clone(), &key.namespace)
+        .get_opt(&key.name)
+        .await?)
+}
+
 impl Reconciler<'_> {
     pub(super) async fn see_sql(&mut self) -> Result<(), Error> {
         self.observed.sql.attempt = self.shared.kept.sql_attempts.seen(self.database, Instant::now());
-        if let Some(name) = migrations_config_map(self.database) {
-            let missing = || Err(format!("ConfigMap {name} does not exist"));
-            self.observed.sql.migrations = Some(self.summary().await?.unwrap_or_else(missing));
+        if migrations_config_map(self.database).is_some() {
+            self.observed.sql.migrations = Some(summary(self.shared, &self.config_map_key()).await?);
         }
         Ok(())
-    }
-
-    /// Only a name that the watch has seen is requested, so an invalid one never goes into a URL.
-    async fn summary(&self) -> Result<Option<Result<MigrationSummary, String>>, Error> {
-        let (key, summaries) = (self.config_map_key(), &self.shared.kept.migration_summaries);
-        let Some(entry) = self.shared.caches.config_maps.entry(&key) else {
-            return Ok(None);
-        };
-        if let Some(known) = summaries.get(&key.to_string(), entry.version) {
-            return Ok(Some(known));
-        }
-        let found = self.config_map().await?;
-        Ok(found.map(|found| summaries.insert(key.to_string(), version(&found.metadata), found)))
     }
 
     fn config_map_key(&self) -> ObjectKey {
         let name = migrations_config_map(self.database).unwrap_or_default();
         ObjectKey::new(&self.database.namespace().unwrap_or_default(), name)
-    }
-
-    async fn config_map(&self) -> Result<Option<ConfigMap>, Error> {
-        let key = self.config_map_key();
-        Ok(Api::namespaced(self.shared.client.clone(), &key.namespace)
-            .get_opt(&key.name)
-            .await?)
     }
 
     /// Runs the task, unless too many tasks and initial scripts are running.
@@ -107,7 +112,9 @@ impl Reconciler<'_> {
         Ok(match change {
             &SqlChange::Feed(feed) => Box::pin(async move { Ok(client.set_change_feed(feed).await?) }),
             SqlChange::Migrations(checksum) => {
-                let config_map = self.config_map().await.map_err(SqlOutcome::interrupted)?;
+                let config_map = config_map(self.shared, &self.config_map_key())
+                    .await
+                    .map_err(SqlOutcome::interrupted)?;
                 let (migrations, client) = (read_migrations(config_map, checksum)?, client.without_timeout());
                 Box::pin(async move { Ok(Runner::new(&client, &migrations).run().await?) })
             }

@@ -32,6 +32,7 @@ mod key_ring;
 mod keys;
 mod locate;
 mod machines;
+mod migration_rollout;
 mod moves;
 mod nodes;
 mod objects;
@@ -60,6 +61,7 @@ pub use error::Error;
 pub use events::Events;
 pub use fleet_object::reconcile_fleet;
 pub use group::reconcile_group;
+pub use migration_rollout::reconcile_rollout;
 pub use placement_move::reconcile_move;
 
 use crate::cache::{Caches, ObjectKey, Wake};

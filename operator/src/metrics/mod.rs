@@ -27,6 +27,8 @@ pub enum Kind {
     Move,
     /// Fleets.
     Fleet,
+    /// MigrationRollouts.
+    Rollout,
 }
 
 impl Kind {
@@ -36,6 +38,7 @@ impl Kind {
             Kind::Database => "Database",
             Kind::Move => "PlacementMove",
             Kind::Fleet => "Fleet",
+            Kind::Rollout => "MigrationRollout",
         }
     }
 }

@@ -54,6 +54,10 @@ fn phases(caches: &Caches) -> Phases {
         let phase = fleet.status.as_ref().and_then(|status| status.phase);
         count(Kind::Fleet, phase.map(|phase| format!("{phase:?}")));
     });
+    caches.rollouts.for_each(|_, object| {
+        let phase = object.status.as_ref().and_then(|status| status.phase);
+        count(Kind::Rollout, phase.map(|phase| format!("{phase:?}")));
+    });
     phases
 }
 
@@ -71,7 +75,13 @@ impl Collector for State {
         }
         let help = "Objects that are due for a reconcile";
         let mut depth = encoder.encode_descriptor("queue_depth", help, None, gauge.metric_type())?;
-        for kind in [Kind::Group, Kind::Database, Kind::Move, Kind::Fleet] {
+        for kind in [
+            Kind::Group,
+            Kind::Database,
+            Kind::Move,
+            Kind::Fleet,
+            Kind::Rollout,
+        ] {
             let count = i64::try_from(queues.depth(kind)).unwrap_or(i64::MAX);
             ConstGauge::new(count).encode(depth.encode_family(&[("kind", kind.name())])?)?;
         }

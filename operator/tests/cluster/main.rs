@@ -23,6 +23,7 @@ mod moves;
 mod node_fleet;
 mod node_moves;
 mod node_restores;
+mod node_rollouts;
 mod node_sql;
 mod node_standbys;
 mod nodes;

@@ -109,3 +109,68 @@ async fn the_feed_and_the_migrations_follow_the_spec_and_the_config_map() {
     assert_eq!(ready_with(&stage, 2).await.change_feed, None);
     assert_eq!(requests(), before);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rollout_follows_its_spec_and_its_config_map() {
+    let stage = Stage::new().await;
+    let _operator = stage.operator(Writes::limited(0));
+    let (api, parameters) = (stage.api("MigrationRollout"), PatchParams::apply("test"));
+    let declare = async |paused: bool, max_failures: u32| {
+        let object = json!({
+            "apiVersion": "orion-db.dev/v1alpha1", "kind": "MigrationRollout", "metadata": {"name": "v2.app"},
+            "spec": {
+                "groupRef": {"name": "main"}, "migrations": {"configMap": {"name": "schema"}},
+                "selector": {"matchLabels": {"plan": "pro"}}, "waves": [{"percent": 5}],
+                "paused": paused, "maxFailures": max_failures,
+            }
+        });
+        api.patch("v2.app", &parameters, &Patch::Apply(object))
+            .await
+            .expect("it is accepted");
+    };
+    let reaches = async |reason: &str, revision: Value| {
+        until(reason, || async {
+            let status = api.get("v2.app").await.expect("it exists").data["status"].take();
+            let is_there = status["conditions"][0]["reason"] == reason && status["revision"] == revision;
+            is_there.then(|| status.clone()).ok_or(status)
+        })
+        .await
+    };
+    let rollouts = || Vec::from_iter(stage.cluster.lock().expect("no panic").rollouts.values().cloned());
+    declare(false, 0).await;
+    reaches("GroupMissing", Value::Null).await;
+    stage.make_group(1).await;
+    reaches("MigrationFailed", Value::Null).await;
+    set_files(&stage, &json!({"1.sql": "CREATE TABLE users (id)"})).await;
+    until("it starts", || async { rollouts().pop().ok_or(()) }).await;
+    declare(true, 3).await;
+    let status = reaches("RolloutPaused", json!(1)).await;
+    assert_eq!(
+        (&status["done"], &status["waves"][0]["name"]),
+        (&json!("0/10"), &json!("5%"))
+    );
+    let plan = rollouts().remove(0).plan;
+    assert_eq!(
+        (plan.select.labels.as_deref(), plan.max_failures),
+        (Some("plan=pro"), 3)
+    );
+    declare(false, 3).await;
+    reaches("RollingOut", json!(1)).await;
+
+    set_files(
+        &stage,
+        &json!({"1.sql": "CREATE TABLE users (id)", "2.sql": "DROP TABLE users"}),
+    )
+    .await;
+    until("the next one starts", || async {
+        rollouts().get(1).cloned().ok_or(())
+    })
+    .await;
+    let states = || Vec::from_iter(rollouts().into_iter().map(|rollout| rollout.state.as_str()));
+    assert_eq!(states(), ["cancelled", "running"]);
+    api.delete("v2.app", &Default::default())
+        .await
+        .expect("it is deleted");
+    stage.is_gone("MigrationRollout", "v2.app").await;
+    assert_eq!(states(), ["cancelled", "cancelled"]);
+}

@@ -59,6 +59,7 @@ pub struct Shared {
     pub moves: Option<crate::node_moves::Moves>,
     pub standbys: crate::node_standbys::Standbys,
     pub restores: crate::node_restores::Restores,
+    pub rollouts: BTreeMap<String, orion_api::admin::Rollout>,
     pub sql: crate::node_sql::Sql,
     /// How often the group has started a new incarnation.
     pub restarts: u64,
@@ -299,6 +300,7 @@ pub async fn serve(
         .merge(crate::node_fleet::routes())
         .merge(crate::node_moves::routes())
         .merge(crate::node_restores::routes())
+        .merge(crate::node_rollouts::routes())
         .merge(crate::node_standbys::routes())
         .with_state(Node { own, cluster });
     let task = tokio::spawn(async move { axum::serve(listener, routes).await.expect("it serves") });

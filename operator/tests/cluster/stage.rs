@@ -303,7 +303,9 @@ impl Stage {
             "StatefulSet" => ("apps", "v1"),
             "NetworkPolicy" => ("networking.k8s.io", "v1"),
             "PodDisruptionBudget" => ("policy", "v1"),
-            "Fleet" | "ReplicationGroup" | "Database" | "PlacementMove" => ("orion-db.dev", "v1alpha1"),
+            "Fleet" | "ReplicationGroup" | "Database" | "PlacementMove" | "MigrationRollout" => {
+                ("orion-db.dev", "v1alpha1")
+            }
             _ => ("", "v1"),
         };
         let gvk = kube::core::GroupVersionKind::gvk(group, version, kind);
