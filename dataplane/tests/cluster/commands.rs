@@ -1,4 +1,4 @@
-//! The `orion db groups` commands, run as a user would run them.
+//! The `orion group` commands, run as a user would run them.
 
 use crate::nodes::{Cluster, vote};
 

@@ -6,12 +6,13 @@ use orion_testkit::reference::read;
 use std::path::Path;
 use std::process::Command;
 
-const PAGES: [&str; 8] = [
+const PAGES: [&str; 9] = [
     "across-databases",
     "analytics",
     "graphs",
     "places",
     "procedures",
+    "rollouts",
     "text",
     "time-series",
     "vectors",
@@ -42,6 +43,7 @@ impl Example {
                     expected += printed;
                     continue;
                 }
+                ("yaml", _) => continue,
                 // `tests/functions` runs these.
                 (language, _) => {
                     assert!(matches!(language, "python" | "postgresql"), "{language}");

@@ -35,6 +35,7 @@ mod replicas;
 #[allow(dead_code, reason = "shared with the tests of the protocol")]
 mod resp;
 mod restore;
+mod rollouts;
 mod roots;
 #[path = "../support/s3.rs"]
 #[allow(dead_code, reason = "shared with the tests of the store")]

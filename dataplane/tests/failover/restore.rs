@@ -332,6 +332,7 @@ async fn a_restore_reaches_back_across_a_recovery_and_into_a_group_on_other_serv
             version: Some(source.version),
             copy: false,
             ttl_ms: None,
+            schema_only: false,
         };
         let job = until(
             "it ends",
@@ -355,6 +356,7 @@ async fn a_restore_reaches_back_across_a_recovery_and_into_a_group_on_other_serv
         version: Some(source.version),
         copy: false,
         ttl_ms: None,
+        schema_only: false,
     };
     let start = async || eu.admin().restore(&request).await;
     let job = until("it ends", start, |it| it.phase.has_ended()).await;
@@ -390,6 +392,7 @@ async fn a_restore_that_a_crash_ends_leaves_nothing_and_can_be_repeated() {
             version: None,
             copy: false,
             ttl_ms: None,
+            schema_only: false,
         };
         // The server may die before it answers.
         let _ = site.admin().restore(&request).await;

@@ -446,10 +446,14 @@ impl Site {
 
     /// Runs `orion db` against the first server.
     pub async fn db(&self, arguments: &str) -> Result<String, String> {
+        self.orion(&format!("db {arguments}")).await
+    }
+
+    /// Runs a command of `orion` against the first server.
+    pub async fn orion(&self, arguments: &str) -> Result<String, String> {
+        let mut words = arguments.split(' ');
         let mut command = Command::new(env!("CARGO_BIN_EXE_orion"));
-        command
-            .args(["db", "--url", self.url()])
-            .args(arguments.split(' '));
+        command.args(words.next()).args(["--url", self.url()]).args(words);
         command.envs(self.token.as_ref().map(|token| ("ORION_AUTH_TOKEN", token)));
         output(command).await
     }

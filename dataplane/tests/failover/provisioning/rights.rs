@@ -58,6 +58,7 @@ async fn a_provisioner_reaches_nothing_outside_its_prefix() {
             version: None,
             copy: false,
             ttl_ms: None,
+            schema_only: false,
         };
         refusal(own.restore(&request).await, AuthForbidden);
     }

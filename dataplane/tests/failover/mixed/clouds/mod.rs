@@ -185,7 +185,7 @@ impl Clouds {
         all.choose(&mut self.rng).copied().cloned()
     }
 
-    /// Runs `orion db groups <command> <group> <options>` at a server.
+    /// Runs `orion group <command> <group> <options>` at a server.
     async fn configure(&self, server: usize, command: &str, options: &str) {
         let command = format!("groups {command} {} {options}", self.group(server));
         let done = self.servers[server].site.db(command.trim_end()).await;

@@ -374,6 +374,7 @@ async fn copy(
         version: None,
         copy: false,
         ttl_ms: None,
+        schema_only: false,
     };
     let (server, began_ms) = (world.server_of(database), now_ms());
     let what = format!("the copy {name} of {database} ({:?})", database.state);
@@ -532,6 +533,7 @@ async fn check_purged(world: &mut World, database: &Database, has_branches: bool
         version: None,
         copy: false,
         ttl_ms: None,
+        schema_only: false,
     };
     let refused = run_restore(&client, &request)
         .await

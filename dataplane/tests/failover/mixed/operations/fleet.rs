@@ -1,33 +1,138 @@
 //! The commands that act on all databases of a server, or of its fleet.
 
-use crate::mixed::ledger;
+use crate::mixed::ledger::{self, Ledger};
 use crate::mixed::world::World;
+use crate::site::{name, until};
 use orion_api::admin;
 use orion_core::clock::now_ms;
 use parquet::file::reader::{FileReader, SerializedFileReader};
 use parquet::record::RowAccessor;
+use rand::RngExt;
 use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::time::Duration;
+use tokio::time::sleep;
 
-/// Adds a migration, and applies all of them. Migration `n` inserts the row `-n`, which the ledger tracks.
-pub async fn migrate(world: &mut World) {
-    let server = world.pick_server();
+/// Adds a migration, and returns the folder. Migration `n` inserts the row `-n`, which the ledger tracks.
+fn add_migration(world: &mut World) -> PathBuf {
     world.migrations += 1;
     let (last, folder) = (world.migrations, world.files.path().join("migrations"));
-    world.note(format_args!("migrate server {server} to {last}"));
     let sql = format!("CREATE TABLE step{last} (x);\nINSERT INTO ledger (n) VALUES (-{last});\n");
     std::fs::create_dir_all(&folder).expect("a folder");
     std::fs::write(folder.join(format!("{last:04}_step.sql")), sql).expect("a file");
-    let writes = || {
-        let databases = world.covered_by(server);
-        databases.flat_map(|database| (1..=last).map(move |n| (&database.ledger, -n)))
-    };
-    writes().for_each(|(ledger, row)| ledger.begin(row));
-    let (site, command) = (
-        &world.servers[server].site,
-        format!("migrate --all {}", folder.display()),
+    folder
+}
+
+/// Calls `note` with each row that the migrations so far give a server's databases.
+fn each_migrated_row(world: &World, server: usize, note: fn(&Ledger, i64)) {
+    for database in world.covered_by(server) {
+        (1..=world.migrations).for_each(|n| note(&database.ledger, -n));
+    }
+}
+
+pub async fn migrate(world: &mut World) {
+    let (server, folder) = (world.pick_server(), add_migration(world));
+    world.note(format_args!("migrate server {server} to {}", world.migrations));
+    each_migrated_row(world, server, Ledger::begin);
+    let command = format!("migrate --all {}", folder.display());
+    world.servers[server]
+        .site
+        .db(&command)
+        .await
+        .expect("the migration");
+    each_migrated_row(world, server, Ledger::acknowledge);
+}
+
+/// Lets the servers migrate in waves, and sometimes kills a server meanwhile.
+pub async fn roll_out(world: &mut World) {
+    let (server, folder) = (world.pick_server(), add_migration(world));
+    let (rollout, kills) = (
+        format!("rollout-{}", world.migrations),
+        world.rng.random_ratio(1, 2),
     );
-    site.db(&command).await.expect("the migration");
-    writes().for_each(|(ledger, row)| ledger.acknowledge(row));
+    world.note(format_args!("start {rollout} at server {server}"));
+    each_migrated_row(world, server, Ledger::begin);
+    let command = format!(
+        "migrate --all {} --name {rollout} --wave 30% --rate 4 --detach",
+        folder.display()
+    );
+    world.servers[server]
+        .site
+        .db(&command)
+        .await
+        .expect("the rollout starts");
+    if kills {
+        sleep(Duration::from_millis(world.rng.random_range(0..2500))).await;
+        super::groups::kill(world).await;
+    }
+    let ended = end_of(world, server, &rollout).await;
+    assert_eq!((ended.total.failed, ended.total.pending), (0, 0), "{ended:?}");
+    each_migrated_row(world, server, Ledger::acknowledge);
+    let report = world.servers[server]
+        .client
+        .rollout_report(&name(&rollout))
+        .await
+        .expect("the report");
+    for database in world.covered_by(server) {
+        let entry = report.iter().find(|entry| entry.id == database.id);
+        assert!(entry.is_some(), "the report lacks {database}: {report:?}");
+    }
+}
+
+/// Rehearses a migration that empties each ledger. The model then shows that no database has changed.
+pub async fn rehearse(world: &mut World) {
+    let (server, folder) = (world.pick_server(), tempfile::tempdir().expect("a folder"));
+    let rehearsal = format!("rehearsal-{}", world.rng.random::<u32>());
+    world.note(format_args!("start {rehearsal} at server {server}"));
+    std::fs::create_dir(folder.path().join("trial")).expect("a folder");
+    std::fs::write(folder.path().join("trial/1_empty.sql"), "DELETE FROM ledger;").expect("a file");
+    for file in std::fs::read_dir(world.files.path().join("migrations"))
+        .into_iter()
+        .flatten()
+        .flatten()
+    {
+        std::fs::copy(file.path(), folder.path().join(file.file_name())).expect("a copy");
+    }
+    let command = format!(
+        "migrate --all {} --name {rehearsal} --rehearse --detach",
+        folder.path().display()
+    );
+    world.servers[server]
+        .site
+        .db(&command)
+        .await
+        .expect("the rehearsal starts");
+    let ended = end_of(world, server, &rehearsal).await;
+    assert!(
+        ended
+            .findings
+            .iter()
+            .all(|it| it.finding.kind == admin::FindingKind::LostRows),
+        "{ended:?}"
+    );
+    let report = world.servers[server]
+        .client
+        .rollout_report(&name(&rehearsal))
+        .await
+        .expect("the report");
+    for database in world.covered_by(server) {
+        let entry = report.iter().find(|entry| entry.id == database.id);
+        assert!(
+            entry.is_some_and(|it| it.outcome == admin::RolloutOutcome::Migrated),
+            "{database}: {report:?}"
+        );
+    }
+}
+
+async fn end_of(world: &World, server: usize, rollout: &str) -> admin::Rollout {
+    let client = &world.servers[server].client;
+    let has_ended = |it: &admin::Rollout| it.state != admin::RolloutState::Running;
+    until(
+        "the rollout ends",
+        async || client.get_rollout(&name(rollout)).await,
+        has_ended,
+    )
+    .await
 }
 
 pub async fn export(world: &mut World) {

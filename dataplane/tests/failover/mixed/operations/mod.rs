@@ -40,6 +40,8 @@ pub static ALL: &[Operation] = &[
     operation!("protocols", 2, WithMoves, super::protocols::write),
     operation!("follow", 3, Never, super::remote::pair),
     operation!("migrate", 1, WithMoves, fleet::migrate),
+    operation!("rollout", 2, WithMoves, fleet::roll_out),
+    operation!("rehearse", 1, WithMoves, fleet::rehearse),
     operation!("export", 1, WithMoves, fleet::export),
     operation!("index", 2, WithMoves, databases::index),
     operation!("query", 1, WithMoves, fleet::query),

@@ -68,6 +68,7 @@ async fn restore(world: &mut World, client: &Client, old: &Database, source: Res
         version: None,
         copy: false,
         ttl_ms: None,
+        schema_only: false,
     };
     let restored = run_restore(client, &request).await;
     restored.unwrap_or_else(|error| panic!("{what} failed: {}", error.message));
