@@ -147,6 +147,8 @@ impl Keys {
         let mut root = root.map_or_else(|| self.root_keys(), Ok)?;
         let in_use = self.0.root.as_ref().ok_or(Error::NoRootKey)?;
         loop {
+            // Another task may find a new keyring while this listing is on its way.
+            let had_master = self.0.master.get().is_some();
             let (number, next) = match self.newest().await? {
                 Some(Found {
                     number,
@@ -168,7 +170,7 @@ impl Keys {
                 }
                 // INVARIANT: a lost keyring is not replaced, because the new one would open no key. Tested by
                 // `a_lost_keyring_is_not_replaced`.
-                None if self.0.master.get().is_some() || self.has_database_keys().await? => {
+                None if had_master || self.has_database_keys().await? => {
                     return Err(Error::NoKeyring);
                 }
                 None => (1, Keyring::default().following(&root, &random_key_bytes())),
