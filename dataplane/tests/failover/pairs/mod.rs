@@ -72,7 +72,11 @@ pub async fn fail_over(source: &Site, standby: &Site) {
 pub async fn caught_up(standby: &Site) {
     let now = Some(now_ms());
     let is_current = |it: &orion_api::admin::Group| {
-        let mut sources = it.following.iter();
+        // A time in the future is left from a source whose clock was wrong.
+        let mut sources = it
+            .following
+            .iter()
+            .filter(|it| it.complete_until_ms < Some(now_ms() + 3_600_000));
         sources.any(|it| it.pair.is_some() && it.state == StandbyState::Fresh && it.complete_until_ms > now)
     };
     standby.until("the standby catches up", is_current).await;

@@ -107,13 +107,18 @@ async fn start_move(world: &World, database: &Database, target: &Place) -> admin
         ..StartMove::to(target.group.clone())
     };
     let source = &world.server_of(database).client;
-    match source
+    // Other servers learn of the end of a drain from the group's next report.
+    let is_drained =
+        |it: &admin::Refusal| world.is_fleet && it.reason == admin::RefusalReason::NotSchedulable;
+    let start = async || match source
         .start_move(remote, &database.name, OperationId::new_v4(), &request)
         .await
     {
-        Ok(Started::Recorded(operation)) => *operation,
+        Ok(Started::Recorded(operation)) => Ok(*operation),
+        Ok(Started::Refused(refusals)) if refusals.iter().all(is_drained) => Err(refusals),
         other => panic!("the move of {database} did not start: {other:?}"),
-    }
+    };
+    crate::site::eventually("the move starts", start).await
 }
 
 async fn finish_move(world: &mut World, database: &Database, target: Place, started: &admin::Operation) {
