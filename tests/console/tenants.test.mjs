@@ -109,7 +109,8 @@ test("a branch is shown in its tree, compared, given a time to live and reset", 
 
 test("a rehearsal shows its findings, and a rollout is resumed", async () => {
     const rebuild = `CREATE TABLE new (id INTEGER PRIMARY KEY, email TEXT NOT NULL);
-        INSERT INTO new SELECT * FROM users; DROP TABLE users; ALTER TABLE new RENAME TO users;`;
+        INSERT INTO new SELECT * FROM users; DROP TABLE users; ALTER TABLE new RENAME TO users;
+        REPLACE INTO users SELECT * FROM users;`;
     assert.throws(() => migrate("2.sql", rebuild, "--rehearse", "--name", "trial"), /1 of 4 databases would fail/);
     migrate("2.sql", "CREATE TABLE notes (x);", "--name", "notes", "--wave", "note=<b>", "--pause-between-waves");
     await follow(page, "Rollouts");
@@ -128,7 +129,8 @@ test("a rehearsal shows its findings, and a rollout is resumed", async () => {
 
 test("a cell is edited in place, and a foreign key leads to its row", async () => {
     await go(page, "/databases/t-globex/data");
-    await follow(page, MARKUP);
+    await page.getByRole("link", { name: MARKUP }).first().click();
+    await page.locator("body:not(.loading)").waitFor();
     const cell = page.locator("td[data-column]", { hasText: "onerror" });
     await cell.dblclick();
     await page.getByLabel(`Value of ${MARKUP}`).fill(`${MARKUP}!`);

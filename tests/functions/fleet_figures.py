@@ -3,9 +3,11 @@
 ORION_BIN=$PWD/target/release/orion python3 tests/functions/fleet_figures.py group 100000
 ORION_BIN=$PWD/target/release/orion python3 tests/functions/fleet_figures.py fleet 100000
 ORION_BIN=$PWD/target/release/orion python3 tests/functions/fleet_figures.py idle 8
+ORION_BIN=$PWD/target/release/orion python3 tests/functions/fleet_figures.py migrations 100000
 
 `group` runs three members and a standby on an S3 mock. `fleet` runs ten single-node groups of that size, and needs
 about 14 GB of memory. `idle` counts the requests of so many idle groups with standbys, for docs/start/production.md.
+`migrations` rehearses and migrates a group of three with the default page cache, and lists its databases.
 The client is minimal, because it shares the cores with the servers.
 """
 
@@ -72,7 +74,8 @@ class Node:
         self.group, self.port = group, servers.free_ports(1)[0]
         self.url, folder = f"http://127.0.0.1:{self.port}", stack.enter_context(tempfile.TemporaryDirectory())
         config |= {"group": group, "listen": f"127.0.0.1:{self.port}", "data_dir": f"{folder}/data", "default_database": ""}
-        config |= {"page_cache_bytes": "64MiB", "limits": {"databases": 1_000_000}, "log": {"filter": "warn"}}
+        config = {"page_cache_bytes": "64MiB", "limits": {"databases": 1_000_000}, "log": {"filter": "warn"}} | config
+        config = {key: value for key, value in config.items() if value is not None}
         pathlib.Path(folder, "orion.yaml").write_text(json.dumps(config))
         command = [servers.ORION, "server", "--config", f"{folder}/orion.yaml"]
         self.process = subprocess.Popen(command, stdout=subprocess.DEVNULL)
@@ -255,6 +258,29 @@ async def group(stack, count):
         await standby.each(Connection.check, sample)
 
 
+async def migrations(stack, count):
+    store = await Bucket().start(stack.enter_context(tempfile.TemporaryDirectory()))
+    peers = [f"127.0.0.1:{port}" for port in servers.free_ports(3)]
+    settings = {"object_store": store, "materialize": {"age_seconds": 30}, "page_cache_bytes": None}
+    members = [Node(stack, "us", cluster={"listen": peer, "peers": peers}, **settings) for peer in peers]
+    await members[0].begin()
+    leader = members[[await node.metric("orion_group_leader") for node in members].index(1)]
+    await leader.each(Connection.create, [f"t{number}" for number in range(count)])
+    folder = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory()))
+    (folder / "1_notes.sql").write_text("CREATE TABLE notes (text);")
+    for what, option in [("nothing", None), ("rehearsal", "--rehearse"), ("rollout", "--rollout")]:
+        if option:
+            async with phase(what, members, count):
+                await leader.run("db", "migrate", "--all", option, str(folder))
+        await until(leader.flushed, 1)
+        cache = await leader.metric("orion_page_cache_bytes") / 2**20
+        report(f"memory of the leader after {what}", f"{await leader.memory()}, and {cache:.0f} MiB of page cache")
+    for order in ["name", "size", "requests"]:
+        began = time.monotonic()
+        await leader.once(Connection.send, f"GET /_orion/v1/search?order={order}")
+        report(f"a page of the list by {order}", f"{(time.monotonic() - began) * 1000:.0f} ms")
+
+
 async def fleet(stack, count):
     store = await Bucket().start(stack.enter_context(tempfile.TemporaryDirectory()))
     settings = {"object_store": store, "materialize": {"age_seconds": 30}, "disk_cache_bytes": 0}
@@ -303,7 +329,7 @@ async def idle(stack, count):
 
 async def main(run, count):
     with contextlib.ExitStack() as stack:
-        await {"group": group, "fleet": fleet, "idle": idle}[run](stack, int(count))
+        await {"group": group, "fleet": fleet, "idle": idle, "migrations": migrations}[run](stack, int(count))
 
 
 if __name__ == "__main__":

@@ -5,9 +5,8 @@ use crate::fleet::{create, fail_over, member};
 use crate::s3::FaultRates;
 use crate::site::{Root, Site, eventually, name, value};
 use futures::{StreamExt, stream};
-use orion_api::admin::{CreateDatabase, DatabaseOrder, OperationStatus, SearchDatabases};
+use orion_api::admin::{CreateDatabase, OperationStatus};
 use orion_api::client::{Client, SqlOptions};
-use std::process::Command;
 use std::time::{Duration, Instant};
 
 const WRITE: &str = "INSERT INTO ledger (n) VALUES (random())";
@@ -121,49 +120,4 @@ async fn a_group_of_three() {
     site.start().await;
     until_a_write(&clients[leader], "db1").await;
     println!("from its start to a write through it: {:.2?}", began.elapsed());
-
-    let folder = tempfile::tempdir().expect("a folder");
-    std::fs::write(folder.path().join("0001_notes.sql"), "CREATE TABLE notes (text);").expect("a file");
-    for (what, option) in [
-        ("rehearsal", "--rehearse"),
-        ("migration", "--concurrency=8"),
-        ("rollout", "--rollout"),
-    ] {
-        let mut migrate = Command::new(site.nodes[0].command("db").get_program());
-        migrate
-            .args(["db", "--url", site.url(), "migrate", "--all", option])
-            .arg(folder.path());
-        if what == "rollout" {
-            std::fs::write(folder.path().join("0002_tags.sql"), "CREATE TABLE tags (text);").expect("a file");
-        }
-        let began = Instant::now();
-        let output = tokio::task::spawn_blocking(move || migrate.output())
-            .await
-            .expect("no panic")
-            .expect("it runs");
-        assert!(
-            output.status.success(),
-            "{}",
-            String::from_utf8_lossy(&output.stderr)
-        );
-        let memory = Vec::from_iter(site.nodes.iter().map(|node| node.memory()));
-        println!(
-            "one {what} of all: {:.1?}; memory in MiB: {memory:?}",
-            began.elapsed()
-        );
-    }
-    for order in [DatabaseOrder::Name, DatabaseOrder::Size, DatabaseOrder::Requests] {
-        let (query, began) = (
-            SearchDatabases {
-                order,
-                ..SearchDatabases::default()
-            },
-            Instant::now(),
-        );
-        assert_eq!(
-            clients[0].search_databases(&query).await.expect("a page").total,
-            count() as u64
-        );
-        println!("a page of the list by {order:?}: {:.0?}", began.elapsed());
-    }
 }

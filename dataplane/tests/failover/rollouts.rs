@@ -23,7 +23,8 @@ INSERT INTO users VALUES (1, 'a@example.com');";
 const REBUILD: &str = "CREATE TABLE new_users (id INTEGER PRIMARY KEY, email TEXT NOT NULL UNIQUE);
 INSERT INTO new_users SELECT * FROM users;
 DROP TABLE users;
-ALTER TABLE new_users RENAME TO users;";
+ALTER TABLE new_users RENAME TO users;
+REPLACE INTO users SELECT id, lower(email) FROM users;";
 
 const UNIQUE: &str = "CREATE UNIQUE INDEX emails ON users (email);";
 const REPEAT: &str = "INSERT INTO users VALUES (2, 'a@example.com')";
@@ -134,7 +135,7 @@ async fn a_rehearsal_names_the_four_tenants_and_changes_nothing() {
     );
     let shown = site.orion("rollout get all").await.expect("shown");
     for part in [
-        "UNIQUE constraint failed: new_users.email\n  in t0007, t0041\n",
+        "UNIQUE constraint failed: new_users.email (SQLITE_CONSTRAINT); the file was rolled back\n  in t0007, t0041\n",
         "\"orders\" loses rows (2 rows)",
         "longest time",
     ] {
@@ -142,6 +143,12 @@ async fn a_rehearsal_names_the_four_tenants_and_changes_nothing() {
     }
     assert_eq!(usage().await, used);
     assert_eq!(states().await, before);
+
+    let error = site
+        .db(&format!("{command} --name all"))
+        .await
+        .expect_err("an old result");
+    assert!(error.contains("has already run"), "{error}");
 
     // A sample has the largest database, and one of each schema.
     site.sql("t0050", "CREATE TABLE new_users (x)")
@@ -206,7 +213,7 @@ async fn a_rollout_survives_its_leader() {
         .find(|it| it.database.as_str() == "t0055")
         .expect("it is there");
     site.db(&format!(
-        "restore t0055 --in-place --version {}",
+        "restore t0055 --in-place --at v{}",
         canary.version_before.expect("a version")
     ))
     .await
@@ -297,7 +304,9 @@ async fn a_fleet_is_migrated_searched_and_compared_through_one_server() {
         .map(tenant)
         .find(|it| report.iter().all(|entry| entry.database.as_str() != it));
     let waiting = waiting.expect("one is left");
-    a.db(&format!("move {waiting} --to b")).await.expect("moved");
+    a.db(&format!("move {waiting} --target-group b"))
+        .await
+        .expect("moved");
     b.orion("rollout resume r").await.expect("it ends");
     assert_eq!(
         client
@@ -557,7 +566,7 @@ async fn commands_define_and_list_actions() {
         Value::Integer(7)
     );
     let stored = Api::at(site.url(), None).ok("GET /app/schedules/later", "").await;
-    assert_eq!(stored["args"], json!({"id": 8}));
+    assert_eq!(stored["definition"]["args"], json!({"id": 8}));
     for (kind, row) in [
         ("procedures", "add"),
         ("schedules", "paused"),
@@ -568,4 +577,87 @@ async fn commands_define_and_list_actions() {
     }
     site.db("webhooks delete app hook").await.expect("deleted");
     site.db("webhooks get app hook").await.expect_err("it is gone");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_resume_after_the_end_tries_only_the_failed_databases() {
+    let root = Root::new().await;
+    let site = root.site("us").await;
+    tenants(&site, 0..2).await;
+    site.sql("t0001", REPEAT).await.expect("written");
+    let (files, version) = (folder(&[FIRST, UNIQUE]), site.database("t0000").await.version);
+    let start = format!(
+        "migrate --all {} --name r --max-failures 1",
+        files.path().display()
+    );
+    site.db(&start).await.expect_err("one fails");
+    for target in ["copy", "--in-place"] {
+        site.db(&format!("restore t0000 {target} --at v{version}"))
+            .await
+            .expect("restored");
+    }
+    site.sql("t0001", "DELETE FROM users WHERE id = 2")
+        .await
+        .expect("repaired");
+    site.orion("rollout resume r").await.expect("it ends");
+    for (database, files) in [("t0000", 1), ("copy", 1), ("t0001", 2)] {
+        assert_eq!(
+            site.sql(database, APPLIED).await.expect("read"),
+            Value::Integer(files),
+            "{database}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rehearsal_tells_losses_from_renames() {
+    let root = Root::new().await;
+    let site = root.site("us").await;
+    tenants(&site, 0..1).await;
+    site.sql("t0000", "INSERT INTO users VALUES (2, 'b@example.com')")
+        .await
+        .expect("written");
+    site.sql(
+        "t0000",
+        "CREATE VIRTUAL TABLE texts USING fts5(email, content=users, content_rowid=id)",
+    )
+    .await
+    .expect("created");
+    for (sql, cause) in [
+        (
+            "ALTER TABLE orders RENAME user TO buyer; ALTER TABLE orders RENAME TO sales",
+            "",
+        ),
+        ("UPDATE users SET email = upper(email)", ""),
+        (
+            "UPDATE users SET email = NULL WHERE id = 2",
+            "loses values to NULL",
+        ),
+        (
+            "ALTER TABLE users DROP email; ALTER TABLE users ADD email NOT NULL DEFAULT ''",
+            "gets the same value in all rows",
+        ),
+        (
+            "DROP TABLE orders; ALTER TABLE users RENAME TO people",
+            "\"texts\" can no longer be read",
+        ),
+    ] {
+        let files = folder(&[FIRST, sql]);
+        let outcome = site
+            .db(&format!("migrate t0000 {} --rehearse", files.path().display()))
+            .await;
+        let found = site
+            .admin()
+            .list_rollouts()
+            .await
+            .expect("listed")
+            .rollouts
+            .remove(0)
+            .findings;
+        assert_eq!(outcome.is_ok(), cause.is_empty(), "{sql}: {found:?}");
+        assert!(
+            found.iter().all(|group| group.finding.cause.contains(cause)),
+            "{sql}: {found:?}"
+        );
+    }
 }

@@ -325,6 +325,12 @@ fn verdict_of(rollout: &Rollout) -> Verdict {
             );
             (Phase::Failed, reason::MIGRATION_FAILED, message)
         }
+        // A mistyped label must not pass for a finished migration.
+        (RolloutState::Completed, None) if total.selected() == 0 => (
+            Phase::Failed,
+            reason::MIGRATION_FAILED,
+            "the selector matches no database".into(),
+        ),
         (RolloutState::Completed, None) => {
             let what = if rollout.plan.rehearse { "can take" } else { "have" };
             let message = format!(

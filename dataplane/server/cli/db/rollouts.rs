@@ -152,15 +152,16 @@ pub(super) async fn watch(
         RolloutState::Cancelled => bail!("{name} was cancelled"),
         RolloutState::Stopped if failed == 0 => {
             bail!(
-                "{name} has stopped, because {why}\nhelp: `orion rollout resume {name}` goes on all the same"
+                "{name} has stopped, because {why}\nhelp: cancel it and correct the wave, or continue without that wave with `orion rollout resume {name}`"
             )
         }
         RolloutState::Stopped => bail!(
             "{name} has stopped, because {why}\n{report}\n\
-             help: repair them or raise --max-failures, and go on with `orion rollout resume {name}`"
+             help: repair them or raise --max-failures, and continue with `orion rollout resume {name}`\n\
+             help: if a file is wrong, run `orion rollout cancel {name}`, correct the file, and start another rollout"
         ),
         RolloutState::Paused => {
-            eprintln!("`orion rollout resume {name}` goes on.");
+            eprintln!("Continue with `orion rollout resume {name}`.");
             return printed;
         }
         _ => {}

@@ -3,7 +3,7 @@
 //! It compares counts from before and after: the rows of each table, the values of each column, and the
 //! violations of each foreign key.
 //!
-//! LIMIT: counts do not show a value that was changed, or a deleted row that a new one makes up for.
+//! LIMIT: counts do not show values that were changed, unless all became equal, or a deleted row that a new one makes up for.
 
 use crate::effect::Tokens;
 use crate::transaction::rows;
@@ -24,8 +24,8 @@ const COLUMNS: &str = concat!(
     orion_lexer::is_internal!("t.name")
 );
 
-/// LIMIT: the columns of a table whose values are counted. A result has 2,000 columns at most.
-const COUNTED_MAX: usize = 1999;
+/// LIMIT: the columns of a table whose values are counted. A query has 2,000 aggregates at most.
+const COUNTED_MAX: usize = 666;
 
 /// What the migrations would do to a database.
 #[derive(Debug, Default)]
@@ -81,6 +81,8 @@ struct Table {
     rows: Option<u64>,
     /// The number of values in each column. A generated column has none of its own.
     columns: Vec<(String, Option<u64>)>,
+    /// The counted columns that have different values, in lower case.
+    varied: Vec<String>,
     /// The number of violations by the parent's name, or the error of the check.
     orphans: Option<Result<BTreeMap<String, u64>, String>>,
 }
@@ -145,7 +147,12 @@ impl Table {
     fn queries(&self) -> [Statement; 2] {
         let counted = self.columns.iter().filter(|(_, values)| values.is_some());
         let counts: String = counted
-            .map(|(name, _)| format!(", count({})", quoted(name)))
+            .map(|(name, _)| {
+                format!(
+                    ", count({0}), min({0} COLLATE BINARY) IS NOT max({0} COLLATE BINARY)",
+                    quoted(name)
+                )
+            })
             .collect();
         [
             Statement::new(format!(
@@ -170,13 +177,10 @@ impl Table {
         };
         let mut counts = rows(result, step).iter().flatten().map(number);
         self.rows = counts.next();
-        for (values, count) in self
-            .columns
-            .iter_mut()
-            .filter_map(|(_, values)| values.as_mut())
-            .zip(counts)
-        {
-            *values = count;
+        for (name, values) in self.columns.iter_mut().filter(|(_, values)| values.is_some()) {
+            *values = counts.next();
+            self.varied
+                .extend((counts.next() == Some(1)).then(|| name.to_ascii_lowercase()));
         }
         let orphans = rows(result, step + 1).iter().filter_map(|row| match &row[..] {
             [Text(parent), count] => Some((parent.clone(), number(count))),
@@ -199,6 +203,14 @@ impl Table {
                 rows,
             )
         }));
+        if let (Some(rows), None) = (self.rows, after.rows) {
+            findings.push(finding(
+                FindingKind::LostRows,
+                format!("table \"{table}\" can no longer be read"),
+                rows,
+            ));
+        }
+        let is_varied = |table: &Table, column: &str| table.varied.contains(&column.to_ascii_lowercase());
         let find = |name: &str| {
             after
                 .columns
@@ -214,6 +226,16 @@ impl Table {
                         values,
                     )
                 })),
+                Some((name, left @ Some(_)))
+                    if lost_rows.is_none()
+                        && left >= values
+                        && is_varied(self, column)
+                        && !is_varied(after, name) =>
+                {
+                    let cause =
+                        format!("column \"{column}\" of table \"{table}\" gets the same value in all rows");
+                    findings.push(finding(FindingKind::LostValues, cause, values.unwrap_or(0)));
+                }
                 Some((_, left)) if lost_rows.is_none() => {
                     findings.extend(fewer(*values, *left).map(|lost| {
                         let cause = format!("column \"{column}\" of table \"{table}\" loses values to NULL");

@@ -56,6 +56,7 @@ impl RolloutAdmin for Rollouts {
             digest: blake3::hash(&digested).to_string(),
             created_at_ms: now_ms(),
             ended_at_ms: None,
+            first_end_ms: None,
             groups,
             revision: 1,
             attempt: 0,
@@ -161,6 +162,7 @@ impl RolloutAdmin for Rollouts {
                 return;
             };
             if retries {
+                record.first_end_ms = record.first_end_ms.or(record.ended_at_ms);
                 (record.attempt, record.ended_at_ms) = (record.attempt.max(before.attempt + 1), None);
             } else if record.ended_at_ms.is_some() {
                 return;

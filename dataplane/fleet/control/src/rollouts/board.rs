@@ -264,6 +264,7 @@ mod tests {
                 digest: String::new(),
                 created_at_ms: 0,
                 ended_at_ms: None,
+                first_end_ms: None,
                 groups: groups.clone(),
                 revision: 0,
                 attempt: 0,

@@ -170,6 +170,7 @@ impl Driver {
             (self.ledger.attempt, self.pass) = (record.attempt, None);
             (self.progress.steps, self.progress.clean_among) = (0, None);
         }
+        self.ledger.first_end_ms = record.first_end_ms;
         self.record = record.clone();
         let mut board = self
             .rollouts

@@ -17,6 +17,8 @@ const LARGEST_OF: usize = 10;
 #[derive(Default)]
 pub(super) struct Ledger {
     pub attempt: u32,
+    /// That of the [`Record`](super::records::Record).
+    pub first_end_ms: Option<u64>,
     rows: HashMap<DatabaseId, Row>,
     /// The rows of these databases are outdated, or another group counts them.
     uncounted: HashSet<DatabaseId>,
@@ -89,6 +91,19 @@ impl Ledger {
         row.entry.outcome != RolloutOutcome::Failed || row.attempt == self.attempt
     }
 
+    /// INVARIANT: a resume after the end leaves alone what was restored or created since, because a user may
+    /// have undone the migration. Tested by `a_resume_after_the_end_tries_only_the_failed_databases`.
+    fn is_done(&self, entry: &Database) -> bool {
+        match self.row(entry.id) {
+            Some(row) => {
+                self.is_current(row) && (self.first_end_ms.is_some() || row.lineage == lineage(entry))
+            }
+            None => self
+                .first_end_ms
+                .is_some_and(|end_ms| entry.created_at_ms > end_ms),
+        }
+    }
+
     /// Finds the databases that are left of the waves up to `last_wave`. `sample` is this group's share.
     pub fn scan(
         &mut self,
@@ -131,10 +146,7 @@ impl Ledger {
         let (count, mut tasks) = (all.len(), Vec::new());
         self.pending.fill(0);
         for (rank, entry) in all.into_iter().enumerate() {
-            if self
-                .row(entry.id)
-                .is_some_and(|row| self.is_current(row) && row.lineage == lineage(&entry))
-            {
+            if self.is_done(&entry) {
                 continue;
             }
             let wave = plan

@@ -47,6 +47,8 @@ pub(super) struct Record {
     pub digest: String,
     pub created_at_ms: u64,
     pub ended_at_ms: Option<u64>,
+    /// When it first ended, if it was resumed after that to try its failed databases again.
+    pub first_end_ms: Option<u64>,
     /// The groups that may have written something.
     pub groups: Vec<GroupName>,
     /// Rises with each request that changes the record.

@@ -129,7 +129,11 @@ async fn scope(client: &Client, token: &str) -> Result<Scope, Error> {
             None if let Ok(names) = name_of_only_database(client).await => Scope::Databases(names),
             prefix => Scope::Unlisted(prefix.unwrap_or_default()),
         }),
-        (1, None) => Ok(Scope::Databases(name_of_only_database(client).await?)),
+        (1, None) => match name_of_only_database(client).await {
+            // Rights by table do not include the view that has the name.
+            Err(error) if error.kind() == Kind::Forbidden => Ok(Scope::Unlisted(String::new())),
+            names => names.map(Scope::Databases),
+        },
         _ if is_valid => Ok(Scope::Databases(names)),
         (_, None) => Err(refusal.into()),
         // Only the database itself knows whether one of its own keys signed the token.

@@ -33,7 +33,7 @@ pub(super) struct Options {
     rollout: bool,
     /// Migrate these databases before the others: a share such as 5%, or a condition on labels such as
     /// plan=free. Repeat the option for several waves.
-    #[arg(long, value_name = "SHARE|CONDITION")]
+    #[arg(long, value_name = "SHARE|CONDITION", value_parser = wave)]
     wave: Vec<Wave>,
     /// Pause after each wave, until `orion rollout resume`.
     #[arg(long, requires = "wave")]
@@ -114,12 +114,34 @@ pub(super) async fn run(
         );
     }
     let (name, request) = (options.name()?, files.into_request(plan));
+    let others = client.list_rollouts().await?.rollouts;
+    let earlier = others.iter().find(|other| other.name == name);
+    if let Some(earlier) = earlier {
+        let time = Moment::TimeMs(earlier.created_at_ms / 1000 * 1000);
+        // An old result must not pass for one on today's data.
+        ensure!(
+            !(options.rehearse && earlier.ended_at_ms.is_some()),
+            "{name} has already run, at {time}\nhelp: choose another --name, or show its result with `orion rollout get {name}`"
+        );
+        eprintln!("{name} exists since {time}, and is not started again.");
+    }
+    for other in others.iter().filter(|other| {
+        other.ended_at_ms.is_none() && other.name != name && !other.plan.rehearse && !options.rehearse
+    }) {
+        eprintln!(
+            "orion: the rollout {} is {}; this one does not wait for it, or heed its waves",
+            other.name,
+            other.state.as_str()
+        );
+    }
     let mut signals = Signals::catch_with_hangup()?;
     let started = patiently(|| client.start_rollout(&name, &request)).await?;
     if options.detach {
         return rollouts::show(&started, format, out);
     }
-    eprintln!("Started {name}.");
+    if earlier.is_none() {
+        eprintln!("Started {name}.");
+    }
     let watched = rollouts::watch(client, &name, options.allow_data_loss, format, out);
     let signal = tokio::select! {
         result = watched => return result,
@@ -139,4 +161,11 @@ pub(super) async fn run(
         .unless(async { Ok(patiently(|| client.change_rollout(&name, &cancel)).await?) })
         .await?;
     bail!("{signal} cancelled the rehearsal; no database was changed")
+}
+
+fn wave(text: &str) -> Result<Wave, String> {
+    match text.parse::<u32>() {
+        Ok(_) => Err(format!("a share needs its sign, as in {text}%")),
+        Err(_) => text.parse(),
+    }
 }

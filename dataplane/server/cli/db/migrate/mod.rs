@@ -127,7 +127,7 @@ impl Options {
 
     fn arguments(&self) -> anyhow::Result<(Option<DatabaseName>, &Path)> {
         if !self.is_fleet() && !self.exclude.is_empty() {
-            bail!("--exclude needs --all or --group");
+            bail!("--exclude needs --all or --group, or a condition such as --prefix");
         }
         match (&self.name_or_folder, &self.folder) {
             (Some(folder), None) if self.is_fleet() => Ok((None, Path::new(folder))),
