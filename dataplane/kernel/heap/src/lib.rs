@@ -11,6 +11,7 @@
 //! the error of an alternative that it tries, and a lack of memory would then read as "not valid".
 
 mod allocator;
+mod growth;
 mod held;
 mod limits;
 mod meter;
@@ -19,6 +20,7 @@ mod quota;
 mod tests;
 
 pub use allocator::Allocator;
+pub use growth::Growth;
 pub use held::{Exceeded, Held, checkpoint, reserve};
 pub use limits::{Charge, Limits};
 pub use meter::{Meter, Metered, STACK_BYTES, for_nobody, with_payer};
