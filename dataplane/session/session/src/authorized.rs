@@ -3,9 +3,11 @@
 use crate::admission::refused;
 use crate::auth::{Calls, Identity, ONLY_CALLS};
 use crate::hrana::token;
-use crate::{Admitted, Called, Caller, Entrance, Error, Procedure, Sessions, call, cohort};
+use crate::procedure::Unit;
+use crate::{Admitted, Called, Caller, Entrance, Error, Part, Procedure, Sessions, call, cohort};
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use orion_api::hrana::ReadPolicy;
 use orion_api::permissions::Action;
 use orion_core::memory_pool::Reservation;
 use orion_engine::database::{Access, Database, IdempotencyKey, Position, RequestOptions};
@@ -107,6 +109,44 @@ impl Authorized {
         // The body is charged once.
         self.admitted.options.body_bytes = 0;
         called
+    }
+
+    /// Runs a procedure in the write transaction of a baton, or else in a new one. Returns the next baton
+    /// while the transaction is open. An error rolls all of it back, and so does closing the baton's stream.
+    pub async fn call_within<P: Procedure>(
+        &mut self,
+        baton: Option<&str>,
+        part: Part,
+        procedure: P,
+    ) -> Result<(Called<P::Output>, Option<String>), Error> {
+        self.refuse_calls()?;
+        let Admitted {
+            database, options, ..
+        } = &self.admitted;
+        options.check_all_tables(&Action::DATA)?;
+        let (_permit, service) = (self.sessions.permit(database, baton)?, &self.sessions.service);
+        let unit = Unit::new(
+            database,
+            procedure,
+            Some(part),
+            options,
+            service.new_reservation(database),
+        );
+        let (finished, baton) = service.transact(database, baton, unit, options).await?;
+        Ok((Unit::outcome(finished)?, baton))
+    }
+
+    /// Makes the request see at least the state of a session token. A token of another database is ignored.
+    pub fn see_at_least(&mut self, session_token: &str) {
+        let Admitted {
+            database, options, ..
+        } = &mut self.admitted;
+        let seen = token::decode(session_token, database.id(), database.secret()).ok();
+        if seen.is_some() && !options.read_policy.is_linearizable() {
+            let all = seen.into_iter().chain(options.session);
+            options.session = all.max_by_key(|position| (position.epoch, position.version));
+            options.read_policy = ReadPolicy::Session;
+        }
     }
 
     /// A token that lets a later request see at least the state `seen`.

@@ -45,7 +45,7 @@ pub use members::{Call, Members};
 pub use names::{is_host_of, replace_http_advice};
 pub use orion_engine::database::Error;
 pub use orion_sqlite::sql::Args;
-pub use procedure::{Abort, Called, Procedure, Transaction, call};
+pub use procedure::{Abort, Called, Part, Procedure, Transaction, call};
 pub use session::{Gateway, Login, MoreRows, Reply, Session};
 pub use templates::{TemplateRule, Templates};
 

@@ -1,15 +1,16 @@
 //! A [`Procedure`] is Rust code that runs its statements as one transaction on a shared connection.
 //!
 //! It can read a value, compute and write the result without a stream. So it holds the write lock only while
-//! it runs, and concurrent procedures share a log entry like any other writes.
+//! it runs, and concurrent procedures share a log entry like any other writes. For a client's own transaction,
+//! it can also run as one [`Part`] of a stream's.
 
-use crate::hrana::pool_exhausted;
+use crate::hrana::{pool_exhausted, rolled_back};
 use bytes::Bytes;
 use orion_api::{Code, DatabaseId, Value, Version};
 use orion_core::checked_clock::CheckedClock;
 use orion_core::memory_pool::Reservation;
 use orion_engine::database::{
-    Access, Database, Error, Position, Progress, Recorded, RequestOptions, Rights, Work,
+    Access, Database, Error, Finished, Position, Progress, Recorded, RequestOptions, Rights, Work,
 };
 use orion_sqlite::sql::{self, Args, Budget, Connection, StatementResult};
 use std::sync::Arc;
@@ -67,6 +68,15 @@ pub trait Procedure: Send + Sync + 'static {
     }
 }
 
+/// The place of a procedure in a longer transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Part {
+    /// The transaction stays open.
+    Inner,
+    /// The transaction commits after it.
+    Last,
+}
+
 /// Why a procedure's transaction is rolled back.
 #[derive(Debug)]
 pub struct Abort(Error);
@@ -80,6 +90,11 @@ impl Abort {
     /// Its code.
     pub fn code(&self) -> Code {
         self.0.code
+    }
+
+    /// Its message.
+    pub fn message(&self) -> &str {
+        &self.0.message
     }
 
     /// Puts the place where it happened before its message.
@@ -226,10 +241,16 @@ impl Transaction<'_> {
         result.map_err(|error| abort(&error))
     }
 
-    fn complete<P: Procedure>(&mut self, procedure: &P) -> Result<P::Output, Abort> {
-        self.execute(begin(self.access), [])?;
+    fn complete<P: Procedure>(&mut self, procedure: &P, part: Option<Part>) -> Result<P::Output, Abort> {
+        match part {
+            None => drop(self.execute(begin(self.access), [])?),
+            Some(_) if self.connection.is_autocommit() => return Err(Abort(rolled_back())),
+            Some(_) => {}
+        }
         let output = procedure.run(self)?;
-        self.execute("COMMIT", [])?;
+        if part != Some(Part::Inner) {
+            self.execute("COMMIT", [])?;
+        }
         Ok(output)
     }
 }
@@ -273,29 +294,10 @@ pub async fn call<P: Procedure>(
     reservation: Reservation,
 ) -> Result<Called<P::Output>, Error> {
     database.pay_for(options.body_bytes).await;
-    let unit = Box::new(Unit {
-        procedure,
-        rights: options.rights.clone(),
-        database: database.id(),
-        format_level: database.format_level(),
-        restored_version: Box::new(database.restored_version()),
-        reservation,
-        result: None,
-        result_bytes: 0,
-    });
+    let unit = Unit::new(database, procedure, None, options, reservation);
     let finished = database.run(unit, options).await?;
-    let unit = *finished.work;
-    database.pay_for(unit.result_bytes).await;
-    let output = match finished.idempotency {
-        Some(Recorded::Replayed(record)) => P::replay(record).ok_or_else(not_stored),
-        Some(Recorded::ReplayedWithoutReply) => Err(not_stored()),
-        _ => (unit.result).unwrap_or_else(|| Err(Error::new(Code::Internal, "the request did not run"))),
-    };
-    Ok(Called {
-        output: output?,
-        seen: finished.seen,
-        reservation: unit.reservation,
-    })
+    database.pay_for(finished.work.result_bytes).await;
+    Unit::outcome(finished)
 }
 
 fn not_stored() -> Error {
@@ -304,8 +306,10 @@ fn not_stored() -> Error {
     Error::new(Code::ResponseTooLarge, message)
 }
 
-struct Unit<P: Procedure> {
+pub(crate) struct Unit<P: Procedure> {
     procedure: P,
+    /// `None` if it is a whole transaction.
+    part: Option<Part>,
     rights: Option<Arc<Rights>>,
     database: DatabaseId,
     format_level: u32,
@@ -315,6 +319,42 @@ struct Unit<P: Procedure> {
     result_bytes: u64,
 }
 
+impl<P: Procedure> Unit<P> {
+    pub(crate) fn new(
+        database: &Database,
+        procedure: P,
+        part: Option<Part>,
+        options: &RequestOptions,
+        reservation: Reservation,
+    ) -> Box<Unit<P>> {
+        Box::new(Unit {
+            procedure,
+            part,
+            rights: options.rights.clone(),
+            database: database.id(),
+            format_level: database.format_level(),
+            restored_version: Box::new(database.restored_version()),
+            reservation,
+            result: None,
+            result_bytes: 0,
+        })
+    }
+
+    pub(crate) fn outcome(finished: Finished<Box<Unit<P>>>) -> Result<Called<P::Output>, Error> {
+        let unit = *finished.work;
+        let output = match finished.idempotency {
+            Some(Recorded::Replayed(record)) => P::replay(record).ok_or_else(not_stored),
+            Some(Recorded::ReplayedWithoutReply) => Err(not_stored()),
+            _ => (unit.result).unwrap_or_else(|| Err(Error::new(Code::Internal, "the request did not run"))),
+        };
+        Ok(Called {
+            output: output?,
+            seen: finished.seen,
+            reservation: unit.reservation,
+        })
+    }
+}
+
 impl<P: Procedure> Work for Unit<P> {
     fn statements(&self, visit: &mut dyn FnMut(&str)) {
         visit(begin(self.procedure.access()));
@@ -322,7 +362,8 @@ impl<P: Procedure> Work for Unit<P> {
     }
 
     fn resume(&mut self, connection: &mut Connection) -> Progress {
-        if !self.procedure.may_run_inline() && connection.is_inline() {
+        // A part cannot start again on another thread, because a rollback would undo the earlier parts.
+        if (self.part.is_some() || !self.procedure.may_run_inline()) && connection.is_inline() {
             return Progress::MustBlock;
         }
         // A procedure creates and reads its own tables.
@@ -340,7 +381,9 @@ impl<P: Procedure> Work for Unit<P> {
             format_level: self.format_level,
             restored_version: (self.restored_version)(),
         };
-        let mut result = transaction.complete(&self.procedure).map_err(|abort| abort.0);
+        let mut result = transaction
+            .complete(&self.procedure, self.part)
+            .map_err(|abort| abort.0);
         let mut budget = transaction.budget;
         if result.is_err() {
             let needs = (

@@ -35,6 +35,7 @@ pub use dump::Dump;
 pub use permits::{ConnectionPermit, ConnectionPermits};
 pub use plan::Plan;
 pub use request_hash::request_hash;
+pub(crate) use service::transactions::rolled_back;
 pub use service::{Answer, BlobCounts, Outcomes, Service, idempotency_key};
 pub use service::{Batons, BlobRequest, BlobResult, BlobStream};
 pub use streams::StreamLimits;

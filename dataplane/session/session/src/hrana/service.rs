@@ -19,6 +19,7 @@ mod counters;
 mod past;
 mod recovery;
 mod spools;
+pub(crate) mod transactions;
 
 pub use blobs::BlobCounts;
 pub use blobs::{BlobRequest, BlobResult, BlobStream};
