@@ -16,7 +16,7 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,targe
     if [ "$PROFILE" = dist ]; then \
       dataplane/dist orion-operator; \
     else \
-      cargo build --locked --profile "$PROFILE" --bin orion --bin orion-operator; \
+      cargo build --locked --profile "$PROFILE" --features orion/all --bin orion --bin orion-operator; \
     fi; \
     if [ "$PROFILE" = dev ]; then built=target/debug; else built=target/$PROFILE; fi; \
     for program in orion orion-operator; do \

@@ -3,6 +3,8 @@
 
 CARGO ?= cargo
 DATA ?= orion-data
+# More wings for `make run` and `make package`, as in `make run WINGS=all`.
+WINGS ?= default
 SEED ?= 1
 SEEDS ?= 1
 # The registry and path of the images, as in `make push REGISTRY=example.com/team`.
@@ -21,17 +23,17 @@ OLDEST_KUBERNETES := 1.30.3
 TOOLS := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/orion/tools
 export PATH := $(TOOLS)/languages/bin:$(PATH)
 
-CARGO_TEST = $(CARGO) test --workspace --features orion/failpoints
+CARGO_TEST = $(CARGO) test --workspace --features orion/failpoints,orion/all
 TEST_BINARY = ORION_BIN=$${CARGO_TARGET_DIR:-$(CURDIR)/target}/debug/orion
 CLIENT_TESTS = $(TEST_BINARY) tests/clients/run
-# Tests that are ignored for a reason other than "long": measurements, a child process of another test, and
-# the tests that tests/stores/run starts with their emulators.
-NOT_LONG := sql::tests::speed:: many::a_takeover many::a_group_of_three large::scale::a_cold_scan branches::scale:: pairs::scale:: templates::from_a_create cost_of_statement_statistics fifty_groups_and_5000 heap_limit_in_a_child_process clouds::
+# Tests that are ignored for a reason other than "long": measurements, a child process of another test, the
+# tests that tests/stores/run starts with their emulators, and the TCK, which is in no package registry.
+NOT_LONG := sql::tests::speed:: many::a_takeover many::a_group_of_three large::scale::a_cold_scan branches::scale:: pairs::scale:: templates::from_a_create cost_of_statement_statistics fifty_groups_and_5000 heap_limit_in_a_child_process clouds:: the_tck_passes
 
 .PHONY: run tools test-build test compare test-long simulate e2e-short e2e check fix generate docs manifests lint lint-features deny images push package chart bench clean-data
 
 run: ## Build and start a server; data in $(DATA)
-	$(CARGO) run --release --package orion -- server --data-dir $(DATA)
+	$(CARGO) run --release --package orion --features $(WINGS) -- server --data-dir $(DATA)
 
 tools: ## Go, Node.js, Python and curl, where the machine lacks one
 	tests/tools $(TOOLS)
@@ -83,7 +85,7 @@ check: lint deny manifests test compare e2e-short ## What CI runs
 lint: tools
 	tests/lint
 	$(CARGO) fmt --all --check
-	$(CARGO) clippy --workspace --all-targets --features orion/failpoints -- -D warnings
+	$(CARGO) clippy --workspace --all-targets --features orion/failpoints,orion/all -- -D warnings
 
 lint-features: ## Clippy on the builds without failpoints and without wings
 	$(CARGO) clippy --workspace -- -D warnings
@@ -94,7 +96,7 @@ deny: ## Licenses, sources and crates of the dependencies, as deny.toml wants th
 	deny=$$(tests/program cargo-deny) && "$$deny" check licenses bans sources
 
 generate: ## The CRDs, config/rbac, config/manager, config/argocd, openapi.json and docs/reference, from the source and the chart
-	$(CARGO) build --workspace --features orion/failpoints --bin orion-crds
+	$(CARGO) build --workspace --features orion/failpoints,orion/all --bin orion-crds
 	$${CARGO_TARGET_DIR:-target}/debug/orion-crds config/crd charts/orion/crds
 	config/generate
 	ORION_UPDATE_GOLDEN=1 $(CARGO_TEST) -- reference_is_current the_checked_in_document
@@ -114,7 +116,7 @@ push: ## Build the images and push them to $(REGISTRY)
 	$(foreach name,$(IMAGES),$(BUILDER) push $(call image,$(name)) &&) true
 
 package: ## An archive of the server for this platform in target/package, which install.sh installs
-	$(CARGO) build --locked --release --package orion
+	$(CARGO) build --locked --release --package orion --features $(WINGS)
 	dataplane/package $${CARGO_TARGET_DIR:-target}/release/orion target/package
 
 chart: ## The Helm chart in target/package; it takes its images from $(REGISTRY)
@@ -122,7 +124,7 @@ chart: ## The Helm chart in target/package; it takes its images from $(REGISTRY)
 
 fix: generate ## Format, generate, and mend what clippy can
 	$(CARGO) fmt --all
-	$(CARGO) clippy --workspace --all-targets --features orion/failpoints --fix --allow-dirty --allow-staged
+	$(CARGO) clippy --workspace --all-targets --features orion/failpoints,orion/all --fix --allow-dirty --allow-staged
 
 bench: tools ## The table of docs/operate/benchmarks.md, measured anew
 	dataplane/dist

@@ -21,12 +21,13 @@ macro_rules! wings {
     };
 }
 
-const WINGS: [Wing; 13] = wings! {
+const WINGS: [Wing; 14] = wings! {
     "actions": [
         "/{database}/live", "/{database}/locks", "/{database}/procedures", "/{database}/sagas",
         "/{database}/schedules", "/{database}/ttl", "/{database}/webhooks", "/v1/transaction",
     ],
     "bench": [],
+    "bolt": [],
     "buckets": [
         "/{database}/bucket", "/{database}/buckets", "/{database}/counter", "/{database}/kv", "/{database}/set",
     ],

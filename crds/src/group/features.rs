@@ -161,6 +161,10 @@ pub struct Protocols {
     /// Whether to serve gRPC on port 50051, and add `ORION_GRPC_TARGET` to the Secrets of Databases.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub grpc: bool,
+    /// Whether to serve Cypher over Bolt on port 7687, and add `NEO4J_URI`, `NEO4J_USERNAME` and
+    /// `NEO4J_PASSWORD` to the Secrets of Databases.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub bolt: bool,
 }
 
 /// A dialect of SQL.

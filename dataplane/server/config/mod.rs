@@ -59,6 +59,8 @@ pub struct Config {
     pub postgres_dialect: orion_postgres::Dialect,
     /// Where the Redis protocol is served. `None` disables it.
     pub redis_listen: Option<SocketAddr>,
+    /// Where Bolt is served. `None` disables it.
+    pub bolt_listen: Option<SocketAddr>,
     /// Where the MySQL protocol is served. `None` disables it.
     pub mysql_listen: Option<SocketAddr>,
     /// Where gRPC is served. `None` disables it.

@@ -60,6 +60,7 @@ pub(super) struct Config {
     mcp: RawMcp,
     postgres: RawPostgres,
     redis: RawPort,
+    bolt: RawPort,
     mysql: RawPort,
     grpc: RawPort,
     buckets: RawBuckets,
@@ -294,6 +295,7 @@ impl Config {
             ("postgres.listen", "postgres", self.postgres.listen.is_some()),
             ("mysql.listen", "mysql", self.mysql.listen.is_some()),
             ("redis.listen", "redis", self.redis.listen.is_some()),
+            ("bolt.listen", "bolt", self.bolt.listen.is_some()),
             ("grpc.listen", "grpc", self.grpc.listen.is_some()),
             ("buckets.peer_urls", "buckets", !self.buckets.peer_urls.is_empty()),
             ("webhooks.urls", "actions", !self.webhooks.urls.is_empty()),
@@ -344,6 +346,7 @@ impl Config {
             #[cfg(feature = "postgres")]
             postgres_dialect: self.postgres.dialect,
             redis_listen: self.redis.check("redis.listen")?,
+            bolt_listen: self.bolt.check("bolt.listen")?,
             mysql_listen: self.mysql.check("mysql.listen")?,
             grpc_listen: self.grpc.check("grpc.listen")?,
             public_url,

@@ -377,6 +377,11 @@ redis:
   # The address to listen on. Without one, the protocol is off. Tokens and TLS apply as for HTTP.
   # listen: 127.0.0.1:6379
 
+# Cypher over Neo4j's Bolt protocol. The images have this wing, and the default build has not.
+bolt:
+  # The address to listen on. Without one, the protocol is off. Tokens and TLS apply as for HTTP.
+  # listen: 127.0.0.1:7687
+
 # SQL and the change feed over gRPC.
 grpc:
   # The address to listen on. Without one, the protocol is off. Tokens and TLS apply as for HTTP.

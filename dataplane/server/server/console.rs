@@ -31,6 +31,7 @@ pub(super) fn router(
             postgres: port(config.postgres_listen),
             mysql: port(config.mysql_listen),
             redis: port(config.redis_listen),
+            bolt: port(config.bolt_listen),
             grpc: port(config.grpc_listen),
             use_tls: config.certificate.is_some(),
         },

@@ -21,6 +21,7 @@ pub(super) struct Listeners {
     postgres: Option<TcpListener>,
     mysql: Option<TcpListener>,
     redis: Option<TcpListener>,
+    bolt: Option<TcpListener>,
     grpc: Option<TcpListener>,
 }
 
@@ -37,6 +38,7 @@ impl Listeners {
             postgres: bind(&mut config.postgres_listen).await?,
             mysql: bind(&mut config.mysql_listen).await?,
             redis: bind(&mut config.redis_listen).await?,
+            bolt: bind(&mut config.bolt_listen).await?,
             grpc: bind(&mut config.grpc_listen).await?,
         })
     }
@@ -157,6 +159,14 @@ impl FrontEnds {
                 .router
                 .merge(procedures::router(http, &(Arc::clone(&redis) as _)));
             all.ports.0.extend(listeners.redis.map(|it| serve(it, redis)));
+        }
+        #[cfg(feature = "bolt")]
+        {
+            let bolt = orion_bolt::Server::new((*gateway).clone());
+            all.router = all
+                .router
+                .merge(procedures::router(http, &(Arc::clone(&bolt) as _)));
+            all.ports.0.extend(listeners.bolt.map(|it| serve(it, bolt)));
         }
         #[cfg(feature = "grpc")]
         if let Some(listener) = listeners.grpc {

@@ -337,6 +337,11 @@ impl Server {
         self.config.redis_listen
     }
 
+    /// Where it serves Bolt.
+    pub fn bolt_address(&self) -> Option<SocketAddr> {
+        self.config.bolt_listen
+    }
+
     /// Where it serves the MySQL protocol.
     pub fn mysql_address(&self) -> Option<SocketAddr> {
         self.config.mysql_listen
@@ -373,6 +378,9 @@ impl Server {
         }
         if let Some(address) = self.redis_address() {
             println!("  redis         {address}");
+        }
+        if let Some(address) = self.bolt_address() {
+            println!("  bolt          {address}");
         }
         if let Some(address) = self.mysql_address() {
             println!("  mysql         {address}");

@@ -102,7 +102,7 @@ pub fn database_objects(
             token: token.token,
             tls: authority.map_or(TlsPolicy::Disabled, |_| TlsPolicy::Required),
         };
-        let urls = Vec::from_iter(Protocol::enabled(home.protocols).map(|it| it.secret_entry(login)));
+        let urls = Vec::from_iter(Protocol::enabled(home.protocols).flat_map(|it| it.secret_entries(login)));
         let data = data
             .into_iter()
             .chain(urls.iter().map(|(key, url)| (*key, url.as_str())));

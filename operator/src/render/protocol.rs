@@ -14,6 +14,7 @@ pub(crate) enum Protocol {
     Redis,
     Mysql,
     Grpc,
+    Bolt,
 }
 
 /// What a client needs to connect to a database.
@@ -34,6 +35,7 @@ impl Protocol {
             redis,
             mysql,
             grpc,
+            bolt,
             ..
         } = protocols.unwrap_or_default();
         [
@@ -41,6 +43,7 @@ impl Protocol {
             redis.then_some(Protocol::Redis),
             mysql.then_some(Protocol::Mysql),
             grpc.then_some(Protocol::Grpc),
+            bolt.then_some(Protocol::Bolt),
         ]
         .into_iter()
         .flatten()
@@ -53,6 +56,7 @@ impl Protocol {
             Protocol::Redis => "redis",
             Protocol::Mysql => "mysql",
             Protocol::Grpc => "grpc",
+            Protocol::Bolt => "bolt",
         }
     }
 
@@ -62,33 +66,40 @@ impl Protocol {
             Protocol::Redis => 6379,
             Protocol::Mysql => 3306,
             Protocol::Grpc => 50051,
+            Protocol::Bolt => 7687,
         }
     }
 
-    /// The key and the URL for a Secret.
-    pub(super) fn secret_entry(self, login: Login<'_>) -> (&'static str, String) {
+    /// The keys and values for a Secret.
+    pub(super) fn secret_entries(self, login: Login<'_>) -> Vec<(&'static str, String)> {
         let (address, database) = (format!("{}:{}", login.host, self.port()), escaped(login.database));
-        let password = escaped(if login.token.is_empty() {
+        let token = if login.token.is_empty() {
             ANY_PASSWORD
         } else {
             login.token
-        });
+        };
+        let password = escaped(token);
         // With `sslmode=require`, libpq would send the token to a server that it has not verified.
-        let (sslmode, redis) = match login.tls {
-            TlsPolicy::Required => ("verify-full", "rediss"),
-            TlsPolicy::Disabled => ("disable", "redis"),
+        let (sslmode, redis, bolt) = match login.tls {
+            TlsPolicy::Required => ("verify-full", "rediss", "bolt+s"),
+            TlsPolicy::Disabled => ("disable", "redis", "bolt"),
         };
         match self {
-            Protocol::Postgres => (
+            Protocol::Postgres => vec![(
                 "DATABASE_URL",
                 format!("postgresql://orion:{password}@{address}/{database}?sslmode={sslmode}"),
-            ),
-            Protocol::Redis => ("REDIS_URL", format!("{redis}://{database}:{password}@{address}")),
-            Protocol::Mysql => (
+            )],
+            Protocol::Redis => vec![("REDIS_URL", format!("{redis}://{database}:{password}@{address}"))],
+            Protocol::Mysql => vec![(
                 "MYSQL_URL",
                 format!("mysql://orion:{password}@{address}/{database}"),
-            ),
-            Protocol::Grpc => ("ORION_GRPC_TARGET", address),
+            )],
+            Protocol::Grpc => vec![("ORION_GRPC_TARGET", address)],
+            Protocol::Bolt => vec![
+                ("NEO4J_URI", format!("{bolt}://{address}")),
+                ("NEO4J_USERNAME", login.database.to_owned()),
+                ("NEO4J_PASSWORD", token.to_owned()),
+            ],
         }
     }
 }

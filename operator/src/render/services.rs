@@ -59,7 +59,7 @@ fn app_protocol(port: &'static str, tls: ClientTls) -> &'static str {
         ("postgres", _) => "postgresql",
         ("mysql", _) => "mysql",
         (_, ClientTls::Optional) => "tcp",
-        ("redis", ClientTls::Required) => "tls",
+        ("redis" | "bolt", ClientTls::Required) => "tls",
         (_, ClientTls::Required) => "https",
         ("grpc", ClientTls::Disabled) => "kubernetes.io/h2c",
         (_, ClientTls::Disabled) => port,

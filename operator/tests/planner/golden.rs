@@ -425,6 +425,7 @@ fn a_secret_has_a_url_for_each_protocol() {
                 redis: true,
                 mysql: true,
                 grpc: false,
+                bolt: false,
             }),
         };
         let tokens = [TokenSecret {

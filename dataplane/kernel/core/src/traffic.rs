@@ -26,13 +26,15 @@ pub static POSTGRES: Traffic = Traffic::named("postgres");
 pub static MYSQL: Traffic = Traffic::named("mysql");
 /// The Redis port.
 pub static REDIS: Traffic = Traffic::named("redis");
+/// The Bolt port.
+pub static BOLT: Traffic = Traffic::named("bolt");
 /// The gRPC port.
 pub static GRPC: Traffic = Traffic::named("grpc");
 /// The streams on which other groups relay requests. Those requests count as HTTP too.
 pub static RELAY: Traffic = Traffic::named("relay");
 
 /// All protocols.
-pub static ALL: [&Traffic; 7] = [&HTTP, &WEBSOCKET, &POSTGRES, &MYSQL, &REDIS, &GRPC, &RELAY];
+pub static ALL: [&Traffic; 8] = [&HTTP, &WEBSOCKET, &POSTGRES, &MYSQL, &REDIS, &BOLT, &GRPC, &RELAY];
 
 /// Counts as a connection until it is dropped.
 #[derive(Debug)]

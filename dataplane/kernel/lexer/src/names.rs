@@ -30,8 +30,12 @@ const OF_ACTIONS: [&str; 5] = [
     "_orion_sagas",
 ];
 
-/// The tables of Redis's keys and of buckets. They hold users' data, so tools show them like any other.
-const OF_KEYS: [&str; 14] = [
+/// The tables of Redis's keys, of buckets and of the graph. They hold users' data, so tools show them like any other.
+const OF_KEYS: [&str; 18] = [
+    "cypher_indexes",
+    "cypher_labels",
+    "cypher_nodes",
+    "cypher_relationships",
     "redis_keys",
     "redis_hashes",
     "redis_lists",
@@ -53,7 +57,7 @@ pub fn is_of_actions(table: &str) -> bool {
     OF_ACTIONS.iter().any(|name| name.eq_ignore_ascii_case(table))
 }
 
-/// Whether Redis's commands or the buckets keep their keys in this table.
+/// Whether Redis's commands, the buckets or Cypher keep their data in this table.
 pub fn is_of_keys(table: &str) -> bool {
     OF_KEYS.iter().any(|name| name.eq_ignore_ascii_case(table))
 }

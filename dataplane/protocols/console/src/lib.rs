@@ -71,6 +71,7 @@ pub struct Ports {
     pub mysql: Option<u16>,
     pub redis: Option<u16>,
     pub grpc: Option<u16>,
+    pub bolt: Option<u16>,
     /// Whether they require TLS.
     pub use_tls: bool,
 }

@@ -161,6 +161,10 @@ fn other_protocols(console: &Shared, database: &Database) -> Vec<(&'static str, 
         ports.postgres.map(|port| ("PostgreSQL", format!("postgresql://orion:<token>@{host}:{port}/{name}?sslmode={mode}"))),
         ports.mysql.map(|port| ("MySQL", format!("mysql://orion:<token>@{host}:{port}/{name}"))),
         ports.redis.map(|port| ("Redis", format!("{redis}://{name}:<token>@{host}:{port}"))),
+        ports.bolt.map(|port| {
+            let scheme = if ports.use_tls { "bolt+s" } else { "bolt" };
+            ("Bolt", format!("NEO4J_URI={scheme}://{host}:{port}\nNEO4J_USERNAME={name}\nNEO4J_PASSWORD=<token>"))
+        }),
         ports.grpc.map(|port| {
             ("gRPC", format!("grpcurl{grpc} -H 'x-namespace: {name}' -H 'authorization: Bearer <token>' {host}:{port} list"))
         }),
