@@ -66,6 +66,7 @@ test-long: tools lint-features ## Every test with its full number of cases, the 
 	$(TEST_BINARY) tests/mysql/run
 	$(TEST_BINARY) tests/applications/run
 	$(TEST_BINARY) tests/functions/run
+	$(TEST_BINARY) tests/graph/run
 	$(TEST_BINARY) tests/openapi/run
 	tests/stores/run
 	e2e/run

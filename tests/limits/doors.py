@@ -8,6 +8,7 @@ import subprocess
 import urllib.parse
 
 import grpc
+import neo4j
 import psycopg
 import pymysql
 import redis
@@ -79,7 +80,7 @@ def checked(result):
 @contextlib.contextmanager
 def node(folder, *lines, group="default", auth=""):
     """Nodes in one folder share their keys and their object store."""
-    ports = dict(zip(["http", "postgres", "mysql", "redis", "grpc"], servers.free_ports(5), strict=True))
+    ports = dict(zip(["http", "postgres", "mysql", "redis", "grpc", "bolt"], servers.free_ports(6), strict=True))
     if not (folder / "server.key").exists():
         for words in ([], ["server"]):
             subprocess.run([servers.ORION, "token", "keys", *words], cwd=folder, check=True, capture_output=True)
@@ -88,7 +89,7 @@ def node(folder, *lines, group="default", auth=""):
         f"object_store: {{url: 'file://{folder}/objects'}}",
         f"auth: {{public_key_files: [{folder}/orion-token.pub], signing_key_file: {folder}/server.key, {auth}}}",
         f"postgres: {{listen: '127.0.0.1:{ports['postgres']}', dialect: postgres}}",
-        *(f"{it}: {{listen: '127.0.0.1:{ports[it]}'}}" for it in ("mysql", "redis", "grpc")),
+        *(f"{it}: {{listen: '127.0.0.1:{ports[it]}'}}" for it in ("mysql", "redis", "grpc", "bolt")),
         "mcp: {allow_writes: true}",
     ]
     with servers.orion(folder / group, ports["http"], *config, *lines) as server:
@@ -169,6 +170,12 @@ def redis_link(node, name, token):
 def command(node, name, token, *words):
     with refusing(redis.RedisError), redis_link(node, name, token) as link:
         return link.execute_command(*words)
+
+
+def cypher(node, name, token, query, **parameters):
+    address, errors = f"bolt://127.0.0.1:{node.ports['bolt']}", (neo4j.exceptions.Neo4jError,)
+    with refusing(*errors), neo4j.GraphDatabase.driver(address, auth=(name, token)) as driver, driver.session() as link:
+        return link.run(query, parameters).values()
 
 
 def field(number, content):

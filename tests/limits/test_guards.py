@@ -76,6 +76,7 @@ WAYS = [
     ("dump", route("GET /dump"), None, False),
     ("changes", route("GET /changes", lines=1), None, False),
     ("redis", lambda *to: doors.command(*to, "GET", "k"), lambda *to: doors.command(*to, "SET", "k", 1), False),
+    ("bolt", lambda *to: doors.cypher(*to, "MATCH (n) RETURN n"), lambda *to: doors.cypher(*to, "CREATE ()"), False),
     ("bucket", route("GET /kv/k"), route("PUT /kv/k", {"value": 1}), False),
     ("lock", None, route("POST /locks/l", {"ttl_ms": 1000}), False),
 ]

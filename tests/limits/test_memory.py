@@ -25,6 +25,7 @@ TEXT = f"printf('%.*c', {30 * M}, 'a')"
 MANY = f"'[' || replace(printf('%.*c', {10 * M}, 'a'), 'a', '1,') || '1]'"
 PG_MANY = f"('[' || repeat('1,', {10 * M}) || '1]')"
 MY_MANY = f"concat('[', repeat('1,', {10 * M}), '1]')"
+PAIRS = "UNWIND range(1, 100000) AS a UNWIND range(1, 100000) AS b"
 
 
 def nested(start, middle, end, depth=100_000):
@@ -142,6 +143,18 @@ BODIES = {
     "redis-range": command("SETRANGE", "k", 500 * M, "a"),
     "redis-random": command("EVAL", "redis.call('SADD', 's', 1) return redis.call('SRANDMEMBER', 's', -2000000000)", 0),
     "redis-glob": command("KEYS", lambda: "*a" * M),
+    "bolt-message": lambda *to: doors.cypher(*to, "RETURN size($x)", x="a" * (40 * M)),
+    "bolt-parameter": lambda *to: doors.cypher(*to, "RETURN size($x)", x=[[]] * (3 * M)),
+    "bolt-nested": lambda *to: doors.cypher(*to, "RETURN $x", x=json.loads(nested("[", "", "]", 200))),
+    "cypher-text": lambda *to: doors.cypher(*to, "RETURN [" + "1," * (5 * M) + "1]"),
+    "cypher-parentheses": lambda *to: doors.cypher(*to, "RETURN " + nested("(", "1", ")")),
+    "cypher-string": lambda *to: doors.cypher(*to, "RETURN size(reduce(s = 'a', i IN range(1, 40) | s + s))"),
+    "cypher-sort": lambda *to: doors.cypher(*to, f"{PAIRS} WITH a, b ORDER BY a * b RETURN count(*)"),
+    "cypher-result": lambda *to: doors.cypher(*to, f"{PAIRS} RETURN range(1, 1000)"),
+    "cypher-shared": lambda *to: doors.cypher(*to, "RETURN reduce(x = [1], i IN range(1, 23) | [x, x])"),
+    "cypher-paths": lambda *to: doors.cypher(
+        *to, "CREATE (n) FOREACH (i IN range(1, 30) | CREATE (n)-[:R]->(n)) WITH n MATCH (n)-[*]->() RETURN count(*)"
+    ),
     "lua-table": command("EVAL", "local t = {} for i = 1, 1e9 do t[i] = {} end", 0),
     "lua-string": command("EVAL", "return string.rep('a', 2e9)", 0),
     "lua-json": command("EVAL", "return #cjson.decode(ARGV[1])", 0, lambda: "[" + "1," * (15 * M) + "1]"),

@@ -6,14 +6,18 @@ use std::path::Path;
 use std::process::Command;
 
 /// The folders, and the other folders whose crates they may use.
-const LAYERS: [(&str, &[&str]); 8] = [
+const LAYERS: [(&str, &[&str]); 9] = [
     ("api", &[]),
     ("kernel", &["api", "kernel"]),
     ("session", &["api", "kernel", "session"]),
     ("sql", &["api", "kernel", "session", "sql"]),
+    ("graph", &["api", "graph"]),
     ("services", &["api", "kernel", "session", "services"]),
     ("fleet", &["api", "kernel", "session", "services", "fleet"]),
-    ("protocols", &["api", "kernel", "session", "services", "sql"]),
+    (
+        "protocols",
+        &["api", "kernel", "session", "services", "sql", "graph"],
+    ),
     ("tools", &["api", "kernel"]),
 ];
 
@@ -93,7 +97,7 @@ fn the_small_build_has_no_wing() {
         }
     }
     built.retain(|path| {
-        ["sql", "services", "protocols", "tools"]
+        ["sql", "graph", "services", "protocols", "tools"]
             .iter()
             .any(|it| path.starts_with(it))
     });

@@ -7,6 +7,8 @@
 
 mod actions;
 mod automatic;
+#[path = "../support/bolt.rs"]
+mod bolt;
 mod branches;
 mod clocks;
 mod crashes;

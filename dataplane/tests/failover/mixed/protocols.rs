@@ -1,6 +1,6 @@
-//! Writes and reads through the PostgreSQL, MySQL, Redis and gRPC ports, and pulls as Turso Sync does.
+//! Writes and reads through the PostgreSQL, MySQL, Redis, Bolt and gRPC ports, and pulls as Turso Sync does.
 //!
-//! A write first adds an entry to a stream, with a script, and a row to a table of MySQL's dialect, which gRPC then
+//! A write first adds an entry to a stream, with a script, a path to the graph, and a row to a table of MySQL's dialect, which gRPC then
 //! changes. One transaction in PostgreSQL's dialect then adds the row to the ledger and to a table of its own. So in
 //! every state of a database, those two tables have the same rows, and the others have at least these.
 
@@ -54,6 +54,7 @@ pub struct Ports {
     mysql: u16,
     redis: u16,
     grpc: u16,
+    bolt: u16,
 }
 
 impl Ports {
@@ -63,6 +64,7 @@ impl Ports {
             mysql: free_address().port(),
             redis: free_address().port(),
             grpc: free_address().port(),
+            bolt: free_address().port(),
         }
     }
 
@@ -72,14 +74,24 @@ impl Ports {
             mysql,
             redis,
             grpc,
+            bolt,
         } = self;
+        let experimental = match has_all_wings() {
+            true => format!("bolt: {{listen: '127.0.0.1:{bolt}'}}\n"),
+            false => String::new(),
+        };
         format!(
             "postgres: {{listen: '127.0.0.1:{postgres}', dialect: postgres}}\n\
              mysql: {{listen: '127.0.0.1:{mysql}'}}\n\
              redis: {{listen: '127.0.0.1:{redis}'}}\n\
-             grpc: {{listen: '127.0.0.1:{grpc}'}}\n"
+             grpc: {{listen: '127.0.0.1:{grpc}'}}\n{experimental}"
         )
     }
+}
+
+/// Another binary may be an earlier release.
+fn has_all_wings() -> bool {
+    cfg!(feature = "all") && std::env::var_os("ORION_TEST_SERVER").is_none()
 }
 
 /// The clients of one database at the ports of its server.
@@ -142,6 +154,11 @@ impl Clients {
         reply.map(drop).map_err(|status| status.to_string())
     }
 
+    async fn cypher(&self, queries: &[&str]) -> Result<String, String> {
+        let token = self.token.as_deref().unwrap_or_default();
+        crate::bolt::transact(self.ports.bolt, &self.database, token, queries).await
+    }
+
     async fn redis(&self, command: &[&str]) -> String {
         let mut client = Redis::connect(self.ports.redis).await;
         let log_in = encode(&["AUTH", &self.database, self.token.as_deref().unwrap_or("none")]);
@@ -180,6 +197,19 @@ pub async fn write_to(world: &mut World, database: &Database) {
         .await
     };
     futures::future::join_all((0..PARTS).map(add)).await;
+    if has_all_wings() {
+        let node = format!("MERGE (:Sale {{row: {row}}})");
+        let edge = format!("MATCH (s:Sale {{row: {row}}}) MERGE (s)-[:IN]->(:Shop {{name: 'shop{row}'}})");
+        let queries = [
+            "CREATE CONSTRAINT IF NOT EXISTS FOR (s:Sale) REQUIRE s.row IS UNIQUE",
+            &node,
+            &edge,
+        ];
+        eventually("the graph's transaction commits", async || {
+            ports.cypher(&queries).await
+        })
+        .await;
+    }
     let upsert =
         |code| format!("INSERT INTO visit (code) VALUES ('{code}{row}') ON DUPLICATE KEY UPDATE state = 2");
     let sql = format!("{CREATE_VISIT}; BEGIN; {}; {}; COMMIT", upsert("é"), upsert("E"));
@@ -246,6 +276,17 @@ pub async fn check(server: &Server, database: &Database, rows: &[i64]) {
     let visits = ports
         .mysql("SELECT code, state, calls FROM visit WHERE code >= 'E'")
         .await;
+    if has_all_wings() {
+        let shops = ports
+            .cypher(&["MATCH (:Sale)-[:IN]->(shop) RETURN shop.name"])
+            .await
+            .expect("the graph is read");
+        let is_there_once = |row: &&i64| shops.matches(&format!("shop{row}")).count() == 1;
+        assert!(
+            rows.iter().all(is_there_once),
+            "{database} lacks a path of {rows:?}: {shops}"
+        );
+    }
     for row in rows {
         assert!(
             visits.contains(&format!("é{row}|seen|1")),

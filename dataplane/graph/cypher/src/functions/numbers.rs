@@ -123,6 +123,9 @@ fn mean(numbers: &[f64]) -> f64 {
 
 /// `estimated` is the number of degrees of freedom that the mean has taken.
 fn deviation(values: &[Value], estimated: usize) -> Result<Value> {
+    if values.is_empty() {
+        return Ok(Null);
+    }
     let numbers = floats(values)?;
     let mean = mean(&numbers);
     let squares: f64 = numbers.iter().map(|number| (number - mean).powi(2)).sum();

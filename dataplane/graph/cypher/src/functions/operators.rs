@@ -4,6 +4,7 @@ use super::strings::text_of;
 use super::{builtins, cases, otherwise};
 use crate::Type as T;
 use orion_graph::Value::{self, Boolean, Duration, Float, Integer, List, Moment, Null, String};
+use orion_graph::value::Form;
 use orion_graph::{Context, Error, Kind, Result};
 use std::cmp::Ordering;
 
@@ -30,6 +31,10 @@ builtins! {
     };
     "-"(SCALABLE, SCALABLE) -> SCALABLE => |_, args| match args {
         [Duration(a), Duration(b)] => a.plus(b, -1).map(Value::from),
+        [Moment(a), Duration(b)] if a.form() == Form::Date => {
+            let whole_seconds = orion_graph::value::Duration { nanos: b.nanos - i128::from(b.seconds().1), ..**b };
+            a.plus(&orion_graph::value::Duration::default().plus(&whole_seconds, -1)?).map(Value::from)
+        }
         [Moment(a), Duration(b)] => a.plus(&orion_graph::value::Duration::default().plus(b, -1)?).map(Value::from),
         _ => arithmetic(args, i64::checked_sub, |a, b| a - b),
     };

@@ -149,7 +149,7 @@ fn truncate(form: Form, args: &[Value]) -> Result<Value> {
         [String(unit), Value::Moment(source)] => (unit.to_lowercase(), source),
         [String(unit), Value::Moment(source), Map(map)] if map.is_empty() => (unit.to_lowercase(), source),
         [_, _, Map(_)] => return unsupported("truncate() with further fields"),
-        _ => return otherwise(args),
+        _ => return Kind::Type.fail("truncate() takes a unit and a date or a time, and neither may be null"),
     };
     let (at, midnight) = (source.local(), source.local().start_of_day());
     let nanos = ["microsecond", "millisecond", "second", "minute", "hour"]

@@ -209,7 +209,11 @@ impl Parser<'_> {
 
     fn list(&mut self) -> Result<Expr> {
         let is_literal = ["TRUE", "FALSE", "NULL"].iter().any(|word| self.is_at(0, word));
-        if self.is_name(0) && self.is_at(1, "IN") && !is_literal && !self.has_ahead(&[","]) {
+        if self.is_name(0)
+            && self.is_at(1, "IN")
+            && !is_literal
+            && (!self.has_ahead(&[","]) || self.has_ahead(&["WHERE", "|"]))
+        {
             let (name, list) = self.binding()?;
             let filter = self.comprehension_filter()?.unwrap_or(Expr::Boolean(true));
             let result = self
@@ -224,7 +228,7 @@ impl Parser<'_> {
             self.expect("|")?;
             let items = vec![Item {
                 expr: self.closed("]", Parser::expression)?,
-                name: SUBJECT.into(),
+                name: "\0".into(),
                 has_alias: true,
             }];
             let clauses = vec![

@@ -117,7 +117,7 @@ impl Context<'_> {
         // Infinity is stored as an object, which sorts after all numbers, so a number is no upper bound.
         let most = most
             .as_ref()
-            .filter(|most| most.as_float().is_none() || least.is_some());
+            .filter(|most| most.as_float().is_none() || least.as_ref().and_then(index_key).is_some());
         let ranges = [
             (">= ?", least.as_ref()),
             ("<= ?", most),

@@ -148,9 +148,10 @@ impl Connection {
         Ok((name, session))
     }
 
-    /// Any node takes any query, so a driver keeps the address that it was given.
-    pub(super) async fn route(&mut self, [routing, _bookmarks, extra]: [Value; 3]) -> Result<(), Failure> {
-        let (database, _) = self.database(&extra).await?;
+    /// Any node takes any query, so a driver keeps the address that it was given. The database is not looked
+    /// up, because drivers ask for `system` to test their connection.
+    pub(super) fn route(&mut self, [routing, _bookmarks, extra]: [Value; 3]) -> Result<(), Failure> {
+        let database = name(&extra, "db").or_else(|| Some(self.user.as_ref()?.home.0.clone()));
         let address = name(&routing, "address")
             .ok_or_else(|| Failure::new(INVALID, "the routing context has no address"))?;
         let server = |role: &str| {

@@ -177,9 +177,7 @@ impl Connection {
                 self.roll_back().await;
                 self.success(&[]);
             }
-            (ROUTE, 3) if is_idle => {
-                Box::pin(self.route([message.small()?, message.small()?, message.small()?])).await?
-            }
+            (ROUTE, 3) if is_idle => self.route([message.small()?, message.small()?, message.small()?])?,
             (LOGOFF, 0) if is_idle => {
                 self.user = None;
                 self.success(&[]);
