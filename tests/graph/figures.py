@@ -84,10 +84,10 @@ def main() -> None:
             began = time.monotonic()
             fill(port)
             print(f"{start.__name__}: filled in {time.monotonic() - began:.0f} s")
+            # Java compiles the code that runs often.
+            for query in [*LOADS.values()] * (3 if start is peers.real else 1):
+                run(port, query)
             for name, query in LOADS.items():
-                # Java compiles the code that runs often.
-                for _ in range(3 if start is peers.real else 1):
-                    run(port, query)
                 before, count = cpu(process), run(port, query)
                 print(f"  {name}: {count / SECONDS:,.0f} a second, {(cpu(process) - before) / count * 1e6:,.0f} µs of CPU each")
             resident = re.search(r"VmRSS:\s*(\d+)", pathlib.Path(f"/proc/{process.pid}/status").read_text())

@@ -4,6 +4,7 @@ import concurrent.futures
 import datetime
 import os
 import subprocess
+import time
 
 import neo4j
 import peers
@@ -20,9 +21,13 @@ PROGRAMS = {
 }
 
 
+def address(target):
+    return f"127.0.0.1:{target.server.ports['bolt']}"
+
+
 @pytest.fixture
 def driver(target):
-    with neo4j.GraphDatabase.driver(f"neo4j://{target.address}", auth=(target.name, target.token)) as driver:
+    with neo4j.GraphDatabase.driver(f"neo4j://{address(target)}", auth=(target.name, target.token)) as driver:
         yield driver
 
 
@@ -32,14 +37,14 @@ def values(driver, query, **parameters):
 
 @pytest.mark.parametrize("program", PROGRAMS.values(), ids=PROGRAMS)
 def test_a_driver_writes_and_walks(target, program):
-    login = {"NEO4J_URI": f"neo4j://{target.address}", "NEO4J_USERNAME": target.name, "NEO4J_PASSWORD": target.token}
+    login = {"NEO4J_URI": f"neo4j://{address(target)}", "NEO4J_USERNAME": target.name, "NEO4J_PASSWORD": target.token}
     env = os.environ | login | {"CGO_ENABLED": "0"}
     done = subprocess.run(program, cwd=peers.HERE / "drivers", env=env, capture_output=True, text=True, check=False)
     assert done.stdout == "Ada KNOWS Bob 2020 2500 Neo.ClientError.Schema.ConstraintValidationFailed\n", done.stderr
 
 
 def test_values_come_back(driver):
-    paris = pytz.timezone("Europe/Paris").localize(datetime.datetime(2020, 10, 25, 2, 30))
+    paris = pytz.timezone("Europe/Paris").localize(datetime.datetime.fromisoformat("2020-10-25T02:30"))
     stored = {"i": -(2**63), "f": 0.1, "s": "é\0😀" * 30_000, "y": b"\0\xff", "l": [True, False], "t": paris}
     stored |= {"d": datetime.date(1, 1, 1), "c": datetime.time(1, 2, 3, 4), "p": neo4j.time.Duration(months=1, seconds=-1.5)}
     summary = driver.execute_query("CREATE (:A $stored)<-[:R {w: 1}]-(:B)", stored=stored).summary
@@ -83,23 +88,41 @@ def test_concurrent_merges_make_one_node(driver):
 def test_the_token_decides_which_database_is_reached(target, driver):
     driver.execute_query("CREATE (:A)")
     for auth in ("neo4j", target.token), neo4j.bearer_auth(target.token):
-        with neo4j.GraphDatabase.driver(f"bolt://{target.address}", auth=auth) as other:
+        with neo4j.GraphDatabase.driver(f"bolt://{address(target)}", auth=auth) as other:
             for database in None, "neo4j", target.name:
                 assert len(other.execute_query("MATCH (a:A) RETURN a", database_=database).records) == 1
     with pytest.raises(ClientError, match="does not allow"):
         driver.execute_query("RETURN 1", database_="another")
-    with neo4j.GraphDatabase.driver(f"bolt://{target.address}", auth=("neo4j", "wrong")) as other, pytest.raises(AuthError):
+    with neo4j.GraphDatabase.driver(f"bolt://{address(target)}", auth=("neo4j", "wrong")) as other, pytest.raises(AuthError):
         other.verify_connectivity()
 
 
 def test_a_graph_moves_branches_and_is_read_with_sql(target, driver):
     driver.execute_query("CREATE (:A {n: 1})")
     target.server.db("create", f"{target.name}-branch", "--from-db", target.name)
+    refusal = target.server.db("restore", target.name, "--table", "cypher_nodes", "--at", "v1", status=1)
+    assert "other tables must agree" in refusal.stderr
     target.server.db("move", target.name, "--target-group", "b")
     driver.execute_query("CREATE (:A {n: 2})")
     for name, total in (target.name, "3"), (f"{target.name}-branch", "1"):
         request = {"stmt": {"sql": "SELECT sum(properties ->> 'n') FROM cypher_nodes"}}
         assert target.server.json(f"POST /{name}/v1/execute", request)["result"]["rows"][0][0]["value"] == total
+
+
+def test_a_branch_of_the_schema_has_the_constraints(target, driver):
+    driver.execute_query("CREATE CONSTRAINT one FOR (a:A) REQUIRE a.n IS UNIQUE")
+    target.server.db("branch", target.name, f"{target.name}-empty", "--schema-only")
+    with neo4j.GraphDatabase.driver(f"bolt://{address(target)}", auth=(f"{target.name}-empty", target.server.options[1])) as other:
+        assert values(other, "SHOW CONSTRAINTS YIELD name") == [["one"]]
+        with pytest.raises(ConstraintError, match="already exists with label `A`"):
+            other.execute_query("CREATE (:A {n: 1}), (:A {n: 1})")
+
+
+def test_a_client_that_reads_slowly_keeps_its_transaction(driver):
+    with driver.session(fetch_size=1) as session, session.begin_transaction() as transaction:
+        for _ in transaction.run("UNWIND range(1, 7) AS n CREATE (:A) RETURN n"):
+            time.sleep(1)
+    assert values(driver, "MATCH (a:A) RETURN count(a)") == [[7]]
 
 
 def test_graphrag_retrieves_by_vector_and_neighbours(driver):

@@ -42,7 +42,7 @@ def outcome(session, query, is_ordered):
         with session.begin_transaction() as transaction:
             result = transaction.run(query)
             rows = [plain(row) for row in result.values()]
-            if result.consume().query_type != "r":
+            if result.keys() == ["rows"]:
                 rows += map(plain, transaction.run(STATE).values())
             transaction.rollback()
             return rows if is_ordered else sorted(rows)

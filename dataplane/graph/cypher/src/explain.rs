@@ -151,7 +151,7 @@ impl Describer<'_> {
             Op::Sort(_) => "Sort",
             Op::Group(..) => "EagerAggregation",
             Op::Buffer => "Eager",
-            Op::Write(_) => "Update",
+            Op::Write(_) | Op::Produce(_) => "Update",
         };
         (operator, String::new())
     }

@@ -13,8 +13,8 @@ pub struct Error {
     pub message: String,
 }
 
-/// The classes of errors.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The classes of errors. Nodes send their names to each other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum Kind {
     /// The query is invalid, whatever the data.
     Syntax,
@@ -50,8 +50,12 @@ pub enum Kind {
     Memory,
     /// The message that has the query or its parameters is malformed.
     Request,
+    /// The query writes, but its client has said that it only reads.
+    ReadOnly,
     /// A row was changed with SQL, and no longer describes a node or an edge.
     Malformed,
+    /// An error with a number of the language's own.
+    Numbered(u16),
     /// The [`Host`](crate::Host) has failed, and knows more.
     Host,
 }

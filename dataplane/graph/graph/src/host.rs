@@ -18,6 +18,11 @@ pub trait Host {
 
     /// Fails if the time is over, or if the query's memory and `bytes` more are too much.
     fn check(&mut self, bytes: usize) -> Result<()>;
+
+    /// Fails if the result is too large with so many more bytes.
+    fn emit(&mut self, _bytes: usize) -> Result<()> {
+        Ok(())
+    }
 }
 
 /// One run of a query.
@@ -27,6 +32,8 @@ pub struct Context<'a> {
     pub parameters: &'a Properties,
     /// When the query began.
     pub now: jiff::Timestamp,
+    /// What the query wants to tell its client besides the result, each with a number.
+    pub warnings: Vec<(u16, String)>,
     pub(crate) store: State,
     steps: usize,
     /// The operators that are on the stack.
@@ -40,6 +47,7 @@ impl<'a> Context<'a> {
             host,
             parameters,
             now,
+            warnings: Vec::new(),
             store: State::default(),
             steps: 0,
             depth: 0,
@@ -62,6 +70,11 @@ impl<'a> Context<'a> {
             true => self.tick(bytes / 64),
             false => self.host.check(bytes),
         }
+    }
+
+    /// Call this before adding so many bytes to the result.
+    pub fn emit(&mut self, bytes: usize) -> Result<()> {
+        self.host.emit(bytes).and_then(|()| self.reserve(bytes.max(64)))
     }
 
     /// Accepts a new value.

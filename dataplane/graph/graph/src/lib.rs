@@ -7,16 +7,20 @@ mod error;
 mod expr;
 mod host;
 mod plan;
+mod procedure;
 mod run;
 pub mod store;
+#[cfg(feature = "testing")]
+pub mod testing;
 pub mod value;
 
 pub use error::{Error, Kind, Result};
 pub use expr::{Expr, Function, Gather, Quantifier};
 pub use host::{Context, Host};
 pub use plan::{
-    Aggregate, Change, Direction, Fold, Hop, Lookup, Op, Plan, Procedure, Row, Shortest, Slot, SortKey,
-    Source, Walk,
+    Aggregate, Change, Direction, Fold, Hop, Lookup, Op, Plan, Procedure, Producer, Row, Shortest, Slot,
+    SortKey, Source, Walk,
 };
-pub use run::{Flow, run};
+pub use procedure::within;
+pub use run::{Flow, Sink, run};
 pub use value::{Name, Value};

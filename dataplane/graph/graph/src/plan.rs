@@ -19,6 +19,9 @@ pub type Plan = Vec<Op>;
 /// Computes rows from arguments.
 pub type Procedure = Arc<dyn Fn(&mut Context<'_>, &[Value]) -> Result<Vec<Vec<Value>>> + Send + Sync>;
 
+/// Passes any number of rows for one row.
+pub type Producer = Box<dyn Fn(&mut Context<'_>, &mut Row, &mut crate::Sink<'_>) -> Result<crate::Flow>>;
+
 /// An operator.
 ///
 /// INVARIANT: an operator that changes the graph stands between two [`Op::Buffer`]s, unless nothing is on that
@@ -26,6 +29,8 @@ pub type Procedure = Arc<dyn Fn(&mut Context<'_>, &[Value]) -> Result<Vec<Vec<Va
 pub enum Op {
     /// Passes a row for each node or edge of a source.
     Find(Slot, Source),
+    /// Runs a language's own operator.
+    Produce(Producer),
     /// Passes a row for each edge of a node, which is put into the slot.
     Expand(Hop, Slot),
     /// Passes a row for each path without a repeated edge.
@@ -151,6 +156,8 @@ pub struct SortKey {
     pub slot: Slot,
     /// Whether the largest comes first.
     pub is_descending: bool,
+    /// The language's total order.
+    pub order: fn(&Value, &Value) -> std::cmp::Ordering,
 }
 
 /// One value that [`Op::Group`] computes from the rows of a group. Nulls are left out.

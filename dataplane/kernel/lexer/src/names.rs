@@ -52,6 +52,17 @@ const OF_KEYS: [&str; 18] = [
     "orion_bucket_peers",
 ];
 
+/// The tables whose rows are the schema that Cypher, CQL or AQL has defined.
+pub const CATALOGS: [&str; 3] = ["cypher_indexes", "cql__tables", "aql__objects"];
+
+/// Whether a query language would give wrong answers if this table alone went back to an earlier state.
+pub fn is_interwoven(table: &str) -> bool {
+    let table = table.to_ascii_lowercase();
+    CATALOGS.contains(&&*table)
+        || (table.starts_with("cypher_") && is_of_keys(&table))
+        || table.starts_with("cypher_index_")
+}
+
 /// Whether the actions keep their state in this table.
 pub fn is_of_actions(table: &str) -> bool {
     OF_ACTIONS.iter().any(|name| name.eq_ignore_ascii_case(table))

@@ -5,7 +5,7 @@
 //! values of a [`Summary`], and last the length of those values in four bytes.
 
 use crate::Server;
-use crate::error::{ACCESS_MODE, Failure, INVALID};
+use crate::error::{Failure, INVALID};
 use crate::packstream::{Reader, packed};
 use crate::query::Query;
 use crate::version::Dialect;
@@ -13,6 +13,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use orion_api::permissions::Action;
 use orion_core::contention::block_in_place_if;
+use orion_graph::Kind;
 use orion_graph::Value::{self, Boolean, Integer};
 use orion_session::{Authorized, Called, Endpoints, Error, Output, Part};
 use std::time::Duration;
@@ -50,7 +51,7 @@ impl Call {
         body.into()
     }
 
-    fn decode(body: &Bytes) -> Result<(Call, Query), Failure> {
+    fn decode(body: &Bytes) -> orion_graph::Result<(Call, Query)> {
         let mut reader = Reader::new(body);
         let call = match *reader.small()?.elements() {
             [
@@ -69,18 +70,14 @@ impl Call {
                 baton: baton.as_str().map(str::to_owned),
             },
             _ => {
-                return Err(Failure::new(
-                    INVALID,
-                    "the body does not start with the settings of a call",
-                ));
+                return Kind::Request.fail("the body does not start with the settings of a call");
             }
         };
         let query = Query::new(&call, body.slice_ref(reader.rest))?;
         match call.is_read_only && query.writes() {
-            true => Err(Failure::new(
-                ACCESS_MODE,
-                "the query writes, but its session or transaction is only for reading",
-            )),
+            true => {
+                Kind::ReadOnly.fail("the query writes, but its session or transaction is only for reading")
+            }
             false => Ok((call, query)),
         }
     }
@@ -98,8 +95,8 @@ impl Endpoints for Server {
         body: Bytes,
     ) -> BoxFuture<'a, Result<Output, Error>> {
         Box::pin(async move {
-            let (call, mut query) = block_in_place_if(body.len() > LARGE_BYTES, || Call::decode(&body))
-                .map_err(Failure::into_session)?;
+            let (call, query) = block_in_place_if(body.len() > LARGE_BYTES, || Call::decode(&body))
+                .map_err(orion_graph::Error::carry)?;
             if query.is_of_schema() {
                 request
                     .options()
@@ -110,7 +107,6 @@ impl Endpoints for Server {
                 .iter()
                 .filter_map(Value::as_str)
                 .for_each(|token| request.see_at_least(token));
-            query.limits = Some(request.database().work_limits());
             let part = if query.is_commit() {
                 Part::Last
             } else {

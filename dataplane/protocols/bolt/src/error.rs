@@ -4,13 +4,11 @@
 use orion_api::{Code, Kind, hrana};
 use orion_graph::Kind as Cause;
 use orion_listener::Ended;
-use orion_session::Abort;
 
 pub(crate) const INVALID: &str = "Neo.ClientError.Request.Invalid";
 pub(crate) const UNAUTHORIZED: &str = "Neo.ClientError.Security.Unauthorized";
 pub(crate) const FORBIDDEN: &str = "Neo.ClientError.Security.Forbidden";
 pub(crate) const NO_DATABASE: &str = "Neo.ClientError.Database.DatabaseNotFound";
-pub(crate) const ACCESS_MODE: &str = "Neo.ClientError.Statement.AccessMode";
 pub(crate) const OVERLOADED: &str = "Neo.TransientError.Request.NoThreadsAvailable";
 pub(crate) const UNAVAILABLE: &str = "Neo.TransientError.General.DatabaseUnavailable";
 pub(crate) const COMMIT_UNKNOWN: &str = "Neo.DatabaseError.Transaction.TransactionCommitFailed";
@@ -31,19 +29,6 @@ impl Failure {
             code: code.to_owned(),
             message: message.into(),
         }
-    }
-
-    /// On its way to the client's node, an error has one of Orion's codes. Neo4j's then starts its message.
-    fn carried(self) -> String {
-        format!("{} {}", self.code, self.message)
-    }
-
-    pub fn into_abort(self) -> Abort {
-        Abort::new(Code::InvalidRequest, self.carried())
-    }
-
-    pub fn into_session(self) -> orion_session::Error {
-        orion_session::Error::new(Code::InvalidRequest, self.carried())
     }
 }
 
@@ -67,22 +52,25 @@ impl From<orion_graph::Error> for Failure {
             Cause::ProcedureFailed => "Neo.ClientError.Procedure.ProcedureCallFailed",
             Cause::Memory => TOO_LARGE,
             Cause::Request => INVALID,
-            Cause::Malformed | Cause::Host => INTERNAL,
+            Cause::ReadOnly => "Neo.ClientError.Statement.AccessMode",
+            Cause::Malformed | Cause::Numbered(_) | Cause::Host => INTERNAL,
         };
         Failure::new(code, error.message)
     }
 }
 
 impl From<hrana::Error> for Failure {
-    fn from(error: hrana::Error) -> Failure {
+    fn from(mut error: hrana::Error) -> Failure {
+        if let Some(cause) = orion_graph::Error::carried_by(&error) {
+            return cause.into();
+        }
+        orion_session::replace_http_advice(
+            &mut error,
+            "the user name is a database, and the password is a token",
+        );
         let own = error.known_code().unwrap_or(Code::Internal);
         let code = match (own, own.kind()) {
-            (Code::InvalidRequest, _)
-                if let Some((code, message)) = error.message.split_once(' ')
-                    && code.starts_with("Neo.") =>
-            {
-                return Failure::new(code, message);
-            }
+            (Code::Quota, _) => OVERLOADED,
             (Code::StreamExpired | Code::Moved, _)
             | (_, Kind::NotLeader | Kind::Fenced | Kind::Unavailable) => UNAVAILABLE,
             (Code::InvalidRequest | Code::RequestTooLarge, _) => INVALID,

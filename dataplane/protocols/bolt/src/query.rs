@@ -1,20 +1,17 @@
 //! Runs a [`Query`] as a procedure, within the limits of a request.
 
 use crate::call::Call;
-use crate::error::Failure;
 use crate::frames;
 use crate::packstream::{Reader, Writer, packed};
 use crate::version::Dialect;
 use bytes::Bytes;
-use orion_api::{Code, Value as Cell};
 use orion_cypher::{Outcome, Statement, Step};
 use orion_engine::database::Access;
 use orion_graph::store::{Counters, SCHEMA};
 use orion_graph::value::{Properties, map};
 use orion_graph::{Context, Host, Kind, Result, Value};
-use orion_heap::{Growth, Limits};
 use orion_session::{Abort, Procedure, Transaction};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 const RECORD: u8 = 0x71;
 
@@ -25,8 +22,6 @@ pub(crate) struct Query {
     dialect: Dialect,
     is_in_writer: bool,
     time: Option<Duration>,
-    /// The memory of its database.
-    pub limits: Option<Limits>,
 }
 
 impl Query {
@@ -43,7 +38,6 @@ impl Query {
             dialect: call.dialect,
             is_in_writer: call.baton.is_some(),
             time: call.time,
-            limits: None,
         })
     }
 
@@ -79,10 +73,10 @@ impl Query {
     fn execute(
         &self,
         statement: &Statement,
-        host: &mut Tables<'_, '_>,
+        host: &mut dyn Host,
         records: &mut Vec<u8>,
     ) -> Result<(Outcome, Counters)> {
-        let (parameters, written) = (self.parameters(host)?, host.written);
+        let parameters = self.parameters(host)?;
         let (mut context, mut writer) = (
             Context::new(host, &parameters, jiff::Timestamp::now()),
             Writer::new(self.dialect),
@@ -91,13 +85,11 @@ impl Query {
             writer.bytes.clear();
             writer.structure(RECORD, 1);
             writer.list(row, Some(context))?;
-            written.update(|bytes| bytes + writer.bytes.len() as u64);
             context
-                .reserve(writer.bytes.len())
+                .emit(writer.bytes.len())
                 .map(|()| frames::put(records, &writer.bytes))
         })?;
-        let counters = context.finish()?;
-        host.check(0).map(|()| (outcome, counters))
+        context.finish().map(|counters| (outcome, counters))
     }
 }
 
@@ -124,21 +116,12 @@ impl Procedure for Query {
     }
 
     fn run(&self, transaction: &mut Transaction<'_>) -> std::result::Result<Self::Output, Abort> {
-        let (mut records, written) = (Vec::new(), std::cell::Cell::new(0));
-        let (outcome, counters) = match self.statement.as_ref().zip(self.limits.as_ref()) {
+        let mut records = Vec::new();
+        let (outcome, counters) = match &self.statement {
             None => Default::default(),
-            Some((statement, limits)) => {
-                let deadline = self.time.and_then(|time| Instant::now().checked_add(time));
-                let mut host = Tables {
-                    transaction,
-                    growth: limits.growth(),
-                    deadline,
-                    written: &written,
-                    abort: None,
-                };
-                let result = self.execute(statement, &mut host, &mut records);
-                result.map_err(|error| host.abort.unwrap_or_else(|| Failure::from(error).into_abort()))?
-            }
+            Some(statement) => orion_graph::within(transaction, self.time, |host| {
+                self.execute(statement, host, &mut records)
+            })?,
         };
         let type_ = match (self.is_of_schema(), self.writes(), outcome.columns.is_empty()) {
             (true, ..) => "s",
@@ -153,61 +136,6 @@ impl Procedure for Query {
             outcome.plan.map(plan).into(),
         ];
         Ok((records, summary.map(packed).concat()))
-    }
-}
-
-/// The graph's tables in a procedure's transaction.
-struct Tables<'a, 't> {
-    transaction: &'a mut Transaction<'t>,
-    growth: Growth,
-    /// The end of the time that the client has given.
-    deadline: Option<Instant>,
-    /// The bytes of records that do not count against the limit on a result yet.
-    written: &'a std::cell::Cell<u64>,
-    /// The cause of a [`Kind::Host`].
-    abort: Option<Abort>,
-}
-
-impl Tables<'_, '_> {
-    fn fail(&mut self, abort: Abort) -> orion_graph::Error {
-        if matches!(abort.code(), Code::Sqlite(code) if code.kind() == orion_api::Kind::Conflict) {
-            return Kind::Constraint.error(abort.message());
-        }
-        self.abort.get_or_insert(abort);
-        Kind::Host.error("")
-    }
-}
-
-impl Host for Tables<'_, '_> {
-    fn run(&mut self, sql: &str, args: &[Cell], each: &mut dyn FnMut(&[Cell])) -> Result<()> {
-        let charged = self.transaction.charged();
-        let rows = self
-            .growth
-            .excluding(|| self.transaction.query(sql, args))
-            .map_err(|abort| self.fail(abort))?;
-        rows.iter().for_each(|row| each(row));
-        self.growth.excluding(|| drop(rows));
-        self.transaction.release_to(charged);
-        Ok(())
-    }
-
-    fn check(&mut self, bytes: usize) -> Result<()> {
-        let checked = match self.deadline.is_some_and(|deadline| Instant::now() > deadline) {
-            true => Err(Abort::new(
-                Code::TransactionTimeout,
-                "the query took longer than its client allows",
-            )),
-            false => self
-                .transaction
-                .check_progress()
-                .and_then(|()| self.transaction.charge(self.written.take())),
-        };
-        checked.map_err(|abort| self.fail(abort))?;
-        match self.growth.has_room_for(bytes) {
-            true => Ok(()),
-            false => Kind::Memory
-                .fail("the query needs more memory than its database may use (limits.heap_bytes_total)"),
-        }
     }
 }
 

@@ -207,6 +207,20 @@ impl Transaction<'_> {
         Err(Abort::new(Code::ResponseTooLarge, message))
     }
 
+    /// Begins to charge what this thread allocates outside of SQLite to the database's heap.
+    pub fn growth(&self) -> orion_heap::Growth {
+        let options = self.connection.options();
+        let heap = options
+            .heap
+            .clone()
+            .unwrap_or_else(|| orion_heap::Quota::new(u64::MAX, None));
+        orion_heap::Limits {
+            heap,
+            time: options.limits.statement_time,
+        }
+        .growth()
+    }
+
     /// The result bytes that were counted so far.
     pub fn charged(&self) -> u64 {
         self.budget.taken()

@@ -137,6 +137,7 @@ impl Compiler<'_, '_> {
             keys.push(SortKey {
                 slot: self.keep("", typed, plan)?.slot,
                 is_descending: *is_descending,
+                order: Value::order,
             });
         }
         plan.extend((!keys.is_empty()).then_some(Op::Sort(keys)));

@@ -88,6 +88,7 @@ fn count(value: &Value) -> Result<usize> {
 
 fn split(context: &mut Context<'_>, args: &[Value]) -> Result<Value> {
     let (text, separator) = match args {
+        [Text(text), Text(_)] if text.is_empty() => return Ok(Value::from_iter([""])),
         [Text(text), Text(separator)] => (text, &**separator),
         [Text(_), List(_)] => return unsupported("split() with a list of separators"),
         _ => return otherwise(args),

@@ -1,6 +1,6 @@
 //! Queries and their clauses.
 
-use super::{Parser, Token, unsupported};
+use super::{Parser, Token};
 use crate::ast::{Call, Clause, Expr, Imports, Item, Projection, Query, Update};
 use orion_graph::Result;
 
@@ -218,8 +218,16 @@ impl Parser<'_> {
         self.expect("{")?;
         let query = self.query()?;
         self.expect("}")?;
-        if self.is_at(0, "IN") {
-            return unsupported("CALL … IN TRANSACTIONS; send each batch as a query of its own");
+        // All batches share the query's transaction, so only the outcome of a failure differs.
+        if self.eat("IN") {
+            self.count();
+            self.eat("CONCURRENT");
+            self.expect("TRANSACTIONS")?;
+            if self.after("OF", Parser::expression)?.is_some() && self.eat_any(&["ROWS", "ROW"]).is_none() {
+                return self.expected("'ROWS'");
+            }
+            self.eat("ON ERROR FAIL");
+            self.refuse(&["ON ERROR", "REPORT STATUS"])?;
         }
         Ok(Clause::Subquery(imports, query))
     }

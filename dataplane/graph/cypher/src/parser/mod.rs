@@ -43,7 +43,7 @@ struct Parser<'a> {
 pub(crate) fn parse(text: &str) -> Result<Parsed> {
     if text.len() > TEXT_BYTES_MAX {
         return Kind::Unsupported.fail(format!(
-            "a query may have {TEXT_BYTES_MAX} bytes; pass its data as parameters"
+            "a query may have at most {TEXT_BYTES_MAX} bytes; pass its data as parameters"
         ));
     }
     let (tokens, mut open, mut closers) = (lexer::tokens(text)?, Vec::new(), HashMap::new());

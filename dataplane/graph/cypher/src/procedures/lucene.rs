@@ -30,6 +30,12 @@ struct Translator<'a, 'c> {
 
 /// Returns `None` if nothing can match.
 pub(super) fn translate(context: &mut Context<'_>, index: &Index, query: &str) -> Result<Option<String>> {
+    // Lucene finds words within such texts, and the tokenizer of FTS5 does not.
+    if query.contains(
+        |letter| matches!(letter, '\u{e00}'..='\u{eff}' | '\u{3040}'..='\u{30ff}' | '\u{3400}'..='\u{9fff}'),
+    ) {
+        return unsupported("a full-text query in Chinese, Japanese, Thai or Lao; use CONTAINS");
+    }
     Translator {
         context,
         index,

@@ -4,112 +4,53 @@ use orion_api::Value as Cell;
 use orion_cypher::{Outcome, Signature, Statement};
 use orion_functions as _;
 use orion_graph::store::{SCHEMA, Table};
+use orion_graph::testing;
+pub use orion_graph::testing::with_stack;
 use orion_graph::value::Properties;
-use orion_graph::{Context, Host, Kind, Result, Value};
-use orion_sqlite::sql::{self, Args, Budget, Connection, Role};
-use orion_sqlite::vfs::{Sandbox, SandboxOptions};
-use std::time::{Duration, Instant};
-
-/// Runs a test with the stack that the server's SQL threads have.
-pub fn with_stack(test: impl FnOnce() + Send) {
-    std::thread::scope(|scope| {
-        let thread = std::thread::Builder::new().stack_size(orion_sqlite::vfs::STACK_BYTES);
-        thread.spawn_scoped(scope, test).expect("a thread");
-    });
-}
+use orion_graph::{Context, Result, Value};
 
 /// Each value, and its text.
 type Row = Vec<(Value, String)>;
 
 pub struct Database {
-    connection: Connection,
-    deadline: Instant,
-    pub time: Duration,
+    pub tables: testing::Database,
     pub parameters: Properties,
     pub procedures: Vec<Signature>,
     /// Whether the elements of lists are written in sorted order.
     pub sorts_lists: bool,
 }
 
-impl Host for Database {
-    fn run(&mut self, sql: &str, args: &[Cell], each: &mut dyn FnMut(&[Cell])) -> Result<()> {
-        let mut budget = Budget::lasting(Duration::from_secs(60), 32 << 20);
-        let result = self
-            .connection
-            .execute(sql, &Args::positional(args.to_vec()), true, &mut budget);
-        let kind = |error: &sql::Error| {
-            if error.kind() == sql::Kind::Constraint {
-                Kind::Constraint
-            } else {
-                Kind::Host
-            }
-        };
-        let result = result.map_err(|error| kind(&error).error(format!("{} in {sql}", error.message())))?;
-        result.rows.iter().for_each(|row| each(row));
-        Ok(())
-    }
-
-    fn check(&mut self, bytes: usize) -> Result<()> {
-        match () {
-            () if bytes > 256 << 20 => Kind::Memory.fail("too much memory"),
-            () if Instant::now() > self.deadline => Kind::Host.fail("too much time"),
-            () => Ok(()),
-        }
-    }
-}
-
 impl Database {
     pub fn new() -> Database {
-        let options = SandboxOptions {
-            format_level: 7,
-            bytes_max: u64::MAX,
-            goes_on: Box::new(|| {}),
-        };
-        let mut database = Database {
-            connection: Connection::open(Sandbox::new(None, options), sql::Options::new(Role::Stream))
-                .expect("it opens"),
-            deadline: Instant::now(),
-            time: Duration::from_secs(60),
+        Database {
+            tables: testing::Database::new(SCHEMA),
             parameters: Properties::new(),
             procedures: Vec::new(),
             sorts_lists: false,
-        };
-        database.sql("BEGIN");
-        SCHEMA.iter().for_each(|create| drop(database.sql(create)));
-        database.sql("COMMIT");
-        database
+        }
     }
 
     pub fn sql(&mut self, sql: &str) -> Vec<Vec<Cell>> {
-        let mut rows = Vec::new();
-        Host::run(self, sql, &[], &mut |row| rows.push(row.to_vec())).expect(sql);
-        rows
+        self.tables.sql(sql)
     }
 
     pub fn values(&mut self, text: &str) -> Result<(Outcome, Vec<Row>)> {
         let statement = Statement::parse(text)?;
-        self.deadline = Instant::now() + self.time;
-        self.sql("BEGIN");
-        let (parameters, procedures, sorts_lists) =
-            (self.parameters.clone(), self.procedures.clone(), self.sorts_lists);
-        let (mut context, mut rows) = (
-            Context::new(self, &parameters, jiff::Timestamp::now()),
-            Vec::new(),
-        );
-        let outcome = statement.run(&mut context, &procedures, &mut |context, row| {
-            rows.push(
-                row.iter()
-                    .map(|value| Ok((value.clone(), show(context, value, sorts_lists)?)))
-                    .collect::<Result<_>>()?,
+        self.tables.transact(|host| {
+            let (mut context, mut rows) = (
+                Context::new(host, &self.parameters, jiff::Timestamp::now()),
+                Vec::new(),
             );
-            Ok(())
-        });
-        let outcome = outcome.and_then(|outcome| context.finish().map(|_| outcome));
-        match outcome {
-            Ok(_) => drop(self.sql("COMMIT")),
-            Err(_) => self.connection.rollback(),
-        }
-        outcome.map(|outcome| (outcome, rows))
+            let outcome = statement.run(&mut context, &self.procedures, &mut |context, row| {
+                rows.push(
+                    row.iter()
+                        .map(|value| Ok((value.clone(), show(context, value, self.sorts_lists)?)))
+                        .collect::<Result<_>>()?,
+                );
+                Ok(())
+            })?;
+            context.finish().map(|_| (outcome, rows))
+        })
     }
 
     /// The rows, each with `|` between its values.

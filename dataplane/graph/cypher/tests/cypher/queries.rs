@@ -75,6 +75,14 @@ fn subqueries_loops_and_shortest_paths() {
             "CALL orion.components('strong') YIELD component RETURN max(component)",
             "4",
         ),
+        (
+            "UNWIND [1, 2, 3] AS i CALL (i) { CREATE (n) DELETE n } IN TRANSACTIONS OF 2 ROWS RETURN sum(i)",
+            "6",
+        ),
+        (
+            "CALL { CREATE () } IN TRANSACTIONS ON ERROR CONTINUE",
+            "!Unsupported",
+        ),
         ("CALL db.labels()", "'Admin';'Dog';'Person'"),
         ("MATCH (d:Dog) DELETE d", "!Constraint"),
         ("LOAD CSV FROM 'file:///x' AS row RETURN row", "!Unsupported"),
@@ -197,6 +205,7 @@ fn vectors_and_words_are_found() {
         (&find("cofee~1 title:tea"), "'coffee'"),
         (&find("tea AND black zebra"), "'black tea'"),
         (&find("\"tea"), "!ProcedureFailed"),
+        (&find("北京"), "!Unsupported"),
         ("MATCH (d {text: 'green tea'}) REMOVE d:Doc", ""),
         ("MATCH (d {text: 'coffee'}) DELETE d", ""),
         (near, "'black tea'|0.5"),
@@ -243,7 +252,7 @@ fn sql_reads_and_changes_the_graph() {
 fn oversized_queries_end_with_an_error() {
     with_stack(|| {
         let mut database = Database::new();
-        database.time = Duration::from_secs(1);
+        database.tables.time = Duration::from_secs(1);
         for query in [
             format!("RETURN {}1{}", "[".repeat(10_000), "]".repeat(10_000)),
             format!("RETURN 1{}", "+1".repeat(10_000)),

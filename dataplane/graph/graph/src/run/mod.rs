@@ -25,7 +25,7 @@ pub enum Flow {
 }
 
 /// Takes rows.
-pub(crate) type Sink<'a> = dyn FnMut(&mut Context<'_>, &mut Row) -> Result<Flow> + 'a;
+pub type Sink<'a> = dyn FnMut(&mut Context<'_>, &mut Row) -> Result<Flow> + 'a;
 
 /// Returns from the function unless more rows are wanted.
 macro_rules! pass {
@@ -121,7 +121,7 @@ fn sort(rows: &mut [Row], keys: &[SortKey], context: &mut Context<'_>) -> Result
     }
     rows.sort_by(|a, b| {
         let order = |key: &SortKey| {
-            let order = a[key.slot].order(&b[key.slot]);
+            let order = (key.order)(&a[key.slot], &b[key.slot]);
             if key.is_descending { order.reverse() } else { order }
         };
         keys.iter()
@@ -163,6 +163,7 @@ fn apply(
 ) -> Result<Flow> {
     match (op, state) {
         (Op::Find(slot, source), _) => return find::find(*slot, source, context, row, next),
+        (Op::Produce(producer), _) => return producer(context, row, next),
         (Op::Expand(hop, slot), _) => return walk::expand(hop, *slot, context, row, next),
         (Op::Walk(walk), _) => return walk::walk(walk, context, row, next),
         (Op::Filter(condition), _) if !condition.holds(context, row)? => return Ok(Flow::Continue),

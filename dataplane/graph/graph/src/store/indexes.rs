@@ -4,7 +4,8 @@
 //! they stay right when a user changes the tables with SQL. An index on properties is a partial index on
 //! expressions. A vector or full-text index is a table that triggers fill.
 
-use super::{Entity, Table, integer, text};
+use super::{Bounds, Entity, EntityId, Table, integer, text};
+use crate::value::Key;
 use crate::{Context, Error, Kind, Name, Result, Value};
 use orion_api::Value as Cell;
 use serde::{Deserialize, Serialize};
@@ -173,7 +174,8 @@ impl Index {
         };
         statements.extend([
             format!("{insert} FROM {table} AS new WHERE {condition}"),
-            format!("CREATE TRIGGER {object}_insert AFTER INSERT ON {table} BEGIN {insert} WHERE {condition}; END"),
+            // `INSERT OR REPLACE` fires no trigger for the row that it replaces.
+            format!("CREATE TRIGGER {object}_insert AFTER INSERT ON {table} BEGIN DELETE FROM {object} WHERE rowid = new.id; {insert} WHERE {condition}; END"),
             format!(
                 "CREATE TRIGGER {object}_update AFTER UPDATE ON {table} WHEN {} IS NOT {} BEGIN {delete}; {insert} WHERE {condition}; END",
                 state("new."),
@@ -326,31 +328,53 @@ impl Context<'_> {
         Ok(found)
     }
 
-    /// Names the constraints that an entity may have violated.
-    pub(super) fn explain_violation(&mut self, error: Error, table: Table, entity: &Entity) -> Error {
-        if error.kind != Kind::Constraint {
-            return error;
-        }
-        let applies = |index: &&Index| {
-            (index.kind, index.table) == (IndexKind::Unique, table)
-                && entity.labels.contains(&index.labels[0])
-                && index.keys.iter().all(|key| entity.properties.contains_key(key))
+    /// Names the constraint that an entity violates. Object mappers look for the words of this message.
+    pub(super) fn explain_violation(&mut self, error: Error, id: EntityId, entity: &Entity) -> Error {
+        let applies = |index: &Index| {
+            (index.kind, index.table) == (IndexKind::Unique, id.0) && entity.labels.contains(&index.labels[0])
         };
-        let indexes = self.indexes().unwrap_or_default();
-        let causes = Vec::from_iter(
-            indexes
-                .iter()
-                .filter(applies)
-                .map(|index| format!("two {}", sharing(index))),
-        );
-        match causes.is_empty() {
-            true => error,
-            false => Kind::Constraint.error(format!(
-                "the {} already exists, and a constraint forbids that {}",
-                table.noun(),
-                causes.join(", or that ")
-            )),
+        let indexes = if error.kind == Kind::Constraint {
+            self.indexes().unwrap_or_default()
+        } else {
+            Vec::new()
+        };
+        for index in indexes.into_iter().filter(applies) {
+            let values = |entity: &Entity| {
+                Vec::from_iter(
+                    index
+                        .keys
+                        .iter()
+                        .map(|key| entity.properties.get(key).cloned().unwrap_or_default()),
+                )
+            };
+            let found = self
+                .seek(
+                    &index,
+                    &Bounds {
+                        equal: values(entity),
+                        ..Bounds::default()
+                    },
+                )
+                .unwrap_or_default();
+            let is_twin = |other: &EntityId| {
+                *other != id
+                    && self
+                        .entity(*other)
+                        .is_ok_and(|other| Key(values(&other)) == Key(values(entity)))
+            };
+            if let Some((table, other)) = found.iter().filter_map(Value::entity).find(is_twin) {
+                let (noun, word) = if table == Table::Nodes {
+                    ("Node", "label")
+                } else {
+                    ("Relationship", "type")
+                };
+                let (label, keys) = (&index.labels[0], index.keys.join("`, `"));
+                return Kind::Constraint.error(format!(
+                    "{noun}({other}) already exists with {word} `{label}` and the same property `{keys}`"
+                ));
+            }
         }
+        error
     }
 }
 

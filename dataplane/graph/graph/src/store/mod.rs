@@ -125,7 +125,8 @@ impl Context<'_> {
         self.tick(16 + rows.len()).map(|()| rows)
     }
 
-    fn execute(&mut self, sql: &str, args: &[Cell]) -> Result<()> {
+    /// Runs a statement without rows.
+    pub fn execute(&mut self, sql: &str, args: &[Cell]) -> Result<()> {
         self.select(sql, args, |_| ()).map(drop)
     }
 
@@ -223,7 +224,7 @@ impl Context<'_> {
         args.push(Cell::Text(properties));
         let ids = self.select(sql, &args, |row| integer(&row[0]));
         let id = ids
-            .map_err(|error| self.explain_violation(error, table, &entity))?
+            .map_err(|error| self.explain_violation(error, (table, 0), &entity))?
             .pop()
             .unwrap_or_default();
         self.remember((table, id), &Arc::new(entity), bytes);
@@ -269,10 +270,10 @@ impl Context<'_> {
     /// INVARIANT: the unsaved entity is in the cache, because every statement saves it first, and only a
     /// statement's result can empty the cache.
     fn save(&mut self) -> Result<()> {
-        let Some(((table, id), entity)) = self.store.unsaved.take() else {
+        let Some(((table, number), entity)) = self.store.unsaved.take() else {
             return Ok(());
         };
-        let (id, properties) = (Cell::Integer(id), json::encode(&entity.properties));
+        let (id, properties) = (Cell::Integer(number), json::encode(&entity.properties));
         self.store.cached_bytes += properties.len();
         let saved = match table {
             Table::Nodes => self.execute(
@@ -284,7 +285,7 @@ impl Context<'_> {
                 &[Cell::Text(properties), id],
             ),
         };
-        saved.map_err(|error| self.explain_violation(error, table, &entity))
+        saved.map_err(|error| self.explain_violation(error, (table, number), &entity))
     }
 
     /// A node's edges must be gone by the end of the query.

@@ -608,6 +608,7 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
         let from = match name {
             _ if is_virtual => return self.settings(name, &table),
             "_orion_migrations" => name,
+            _ if orion_lexer::names::CATALOGS.contains(&name) => name,
             "_orion_actions" => "(SELECT * FROM _orion_actions WHERE kind = 'procedure')",
             _ => return Ok(()),
         };

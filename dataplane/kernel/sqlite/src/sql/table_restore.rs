@@ -36,6 +36,11 @@ impl SavedTable {
     pub fn open(file: LocalFile<'_>, table: &str, new_name: Option<&str>) -> Result<SavedTable, Error> {
         let mut file = file.open(OpenFlags::SQLITE_OPEN_READ_WRITE).map_err(failed)?;
         structure::add_definitions(&mut file).map_err(failed)?;
+        if new_name.is_none() && orion_lexer::names::is_interwoven(table) {
+            return Err(Error::arguments(format!(
+                "other tables must agree with {table:?}; restore it under another name, or restore the whole database"
+            )));
+        }
         let find =
             "SELECT name, type, wr FROM pragma_table_list WHERE schema = 'main' AND name = ? COLLATE NOCASE";
         let found = file.query_row(find, [table], |row| <(String, String, bool)>::try_from(row));

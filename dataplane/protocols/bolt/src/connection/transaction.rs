@@ -16,6 +16,9 @@ use std::time::{Duration, Instant};
 /// LIMIT: the results of a transaction that its client has not read to their end.
 const OPEN_RESULTS_MAX: usize = 64;
 
+/// Well within the time that a transaction may be idle by default.
+const KEEP_ALIVE: Duration = Duration::from_millis(500);
+
 /// An explicit transaction, or one query with its unread result. Dropping it rolls it back.
 pub(super) struct Transaction {
     database: Name,
@@ -25,6 +28,8 @@ pub(super) struct Transaction {
     results: Vec<Open>,
     /// The newest state that it has seen.
     bookmark: Option<Bytes>,
+    /// When its database last heard of it.
+    asked: Instant,
 }
 
 struct Open {
@@ -54,9 +59,9 @@ impl Transaction {
             baton,
         } = Answer::decode(body)?;
         (self.call.baton, self.bookmark) = (baton, Some(Bytes::copy_from_slice(&summary.bookmark)));
-        self.queries += 1;
+        self.asked = Instant::now();
         Ok(Open {
-            id: self.queries - 1,
+            id: self.queries,
             records,
             summary,
             _reservation,
@@ -91,6 +96,7 @@ impl Connection {
             queries: 0,
             results: Vec::new(),
             bookmark: None,
+            asked: Instant::now(),
         })
     }
 
@@ -122,6 +128,7 @@ impl Connection {
                 _ => failure,
             })?;
         let (fields, id) = (result.summary.fields.clone(), is_explicit.then_some(result.id));
+        transaction.queries += 1;
         transaction.results.push(result);
         self.success(&[
             ("fields", &fields),
@@ -145,6 +152,12 @@ impl Connection {
         let mut result = transaction
             .results
             .swap_remove(position.ok_or_else(|| out_of_turn("that query has no open result"))?);
+        // A client that reads records is not idle.
+        if transaction.call.baton.is_some() && transaction.asked.elapsed() > KEEP_ALIVE {
+            transaction
+                .ask(&self.server, &[packed("FINISH"), packed(Value::Null)].concat())
+                .await?;
+        }
         let mut length = 0;
         match entry(extra, "n") {
             Value::Integer(-1) => length = result.records.len(),

@@ -1,3 +1,5 @@
+"""A plugin for pytest: a fleet with tokens and the ports of the experimental wings."""
+
 import collections
 import contextlib
 import itertools
@@ -8,15 +10,16 @@ import pytest
 import servers
 
 NUMBERS = itertools.count()
-Target = collections.namedtuple("Target", "address name token server")
+Target = collections.namedtuple("Target", "name token server")
+WINGS = ["bolt", "cql", "aql"]
 
 
 @pytest.fixture(scope="session")
 def fleet(tmp_path_factory):
     """A group of three that has the databases, and a node of another group."""
     folder = tmp_path_factory.mktemp("fleet")
-    ports = servers.free_ports(11)
-    peers = [f"127.0.0.1:{port}" for port in ports[8:]]
+    ports = servers.free_ports(19)
+    peers = [f"127.0.0.1:{port}" for port in ports[16:]]
 
     def token(*words):
         done = subprocess.run([servers.ORION, "token", *words], cwd=folder, check=True, capture_output=True, text=True)
@@ -30,10 +33,11 @@ def fleet(tmp_path_factory):
     own = [["group: a", f"cluster: {{listen: '{peer}', peers: {peers}}}"] for peer in peers] + [["group: b"]]
     with contextlib.ExitStack() as stack:
         nodes = []
-        for http, bolt, lines in zip(ports[:4], ports[4:8], own, strict=True):
-            bolt_line = f"bolt: {{listen: '127.0.0.1:{bolt}'}}"
-            node = stack.enter_context(servers.orion(folder / str(http), http, bolt_line, *common, *lines))
-            node.bolt, node.options = f"127.0.0.1:{bolt}", ["--token", admin]
+        for (http, *others), lines in zip(itertools.batched(ports[:16], 4, strict=True), own, strict=True):
+            wings = dict(zip(WINGS, others, strict=True))
+            lines += [f"{wing}: {{listen: '127.0.0.1:{port}'}}" for wing, port in wings.items()]
+            node = stack.enter_context(servers.orion(folder / str(http), http, *common, *lines))
+            node.ports, node.options = wings, ["--token", admin]
             node.opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
             node.opener.addheaders = [("authorization", f"Bearer {admin}")]
             nodes.append(node)
@@ -49,9 +53,9 @@ def leads(node):
 
 @pytest.fixture(params=["follower", "fleet"])
 def target(request, fleet):
-    """A new database, with the address of a node that must pass its writes on."""
+    """A new database, and a node that must pass its writes on."""
     (*members, outsider), token = fleet
-    name = f"graph{next(NUMBERS)}"
+    name = f"tenant{next(NUMBERS)}"
     servers.eventually(lambda: members[0].db("create", name, "--group", "a"))
     node = outsider if request.param == "fleet" else next(member for member in members if not leads(member))
-    return Target(node.bolt, name, token("create", "-d", name), node)
+    return Target(name, token("create", "-d", name), node)
