@@ -67,6 +67,8 @@ test-long: tools lint-features ## Every test with its full number of cases, the 
 	$(TEST_BINARY) tests/applications/run
 	$(TEST_BINARY) tests/functions/run
 	$(TEST_BINARY) tests/graph/run
+	$(TEST_BINARY) tests/cql/run
+	$(TEST_BINARY) tests/aql/run
 	$(TEST_BINARY) tests/openapi/run
 	tests/stores/run
 	e2e/run

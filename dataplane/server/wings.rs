@@ -21,17 +21,19 @@ macro_rules! wings {
     };
 }
 
-const WINGS: [Wing; 14] = wings! {
+const WINGS: [Wing; 16] = wings! {
     "actions": [
         "/{database}/live", "/{database}/locks", "/{database}/procedures", "/{database}/sagas",
         "/{database}/schedules", "/{database}/ttl", "/{database}/webhooks", "/v1/transaction",
     ],
+    "aql": [],
     "bench": [],
     "bolt": [],
     "buckets": [
         "/{database}/bucket", "/{database}/buckets", "/{database}/counter", "/{database}/kv", "/{database}/set",
     ],
     "console": ["/_orion/console"],
+    "cql": [],
     "feed": ["/{database}/changes"],
     "functions": [],
     "grpc": [],

@@ -2,26 +2,11 @@
 
 #![no_main]
 
-use orion_api::Value as Cell;
+mod empty;
+
+use empty::Empty;
 use orion_cypher::Statement;
-use orion_graph::{Context, Host, Kind, Result};
-
-/// A graph without rows, which ends a query after so many checks.
-struct Empty(u32);
-
-impl Host for Empty {
-    fn run(&mut self, _: &str, _: &[Cell], _: &mut dyn FnMut(&[Cell])) -> Result<()> {
-        Ok(())
-    }
-
-    fn check(&mut self, bytes: usize) -> Result<()> {
-        self.0 = self.0.saturating_sub(1);
-        match self.0 > 0 && bytes < 1 << 20 {
-            true => Ok(()),
-            false => Kind::Memory.fail("the query is too large"),
-        }
-    }
-}
+use orion_graph::Context;
 
 libfuzzer_sys::fuzz_target!(|text: &str| {
     let (mut host, parameters) = (Empty(50), Default::default());

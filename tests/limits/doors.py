@@ -4,8 +4,10 @@ import contextlib
 import http.client
 import json
 import os
+import struct
 import subprocess
 import urllib.parse
+from socket import create_connection
 
 import grpc
 import neo4j
@@ -16,6 +18,7 @@ import servers
 import websocket
 
 PATIENCE = 60
+PLAIN_PORTS = ["mysql", "redis", "grpc", "bolt", "cql", "aql"]
 
 
 class Refused(Exception):
@@ -38,7 +41,7 @@ class Node:
     def token(self, *words):
         return self.orion("token", "create", *words)
 
-    def http(self, route, body=None, token=None, lines=None, headers=()):
+    def http(self, route, body=None, token=None, lines=None, headers=(), port="http"):
         """Returns the reply's body, or its first `lines` if it is a stream."""
         method, path = route.split()
         token = self.admin if token is None else token
@@ -47,7 +50,7 @@ class Node:
             headers["authorization"] = f"Bearer {token}"
         if isinstance(body, dict):
             body, headers["content-type"] = json.dumps(body).encode(), headers.get("content-type", "application/json")
-        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.ports["http"], timeout=PATIENCE)) as link:
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.ports[port], timeout=PATIENCE)) as link:
             with contextlib.suppress(BrokenPipeError, ConnectionResetError):
                 link.request(method, path, body, headers)
             reply = link.getresponse()
@@ -80,7 +83,7 @@ def checked(result):
 @contextlib.contextmanager
 def node(folder, *lines, group="default", auth=""):
     """Nodes in one folder share their keys and their object store."""
-    ports = dict(zip(["http", "postgres", "mysql", "redis", "grpc", "bolt"], servers.free_ports(6), strict=True))
+    ports = dict(zip(["http", "postgres", *PLAIN_PORTS], servers.free_ports(2 + len(PLAIN_PORTS)), strict=True))
     if not (folder / "server.key").exists():
         for words in ([], ["server"]):
             subprocess.run([servers.ORION, "token", "keys", *words], cwd=folder, check=True, capture_output=True)
@@ -89,7 +92,7 @@ def node(folder, *lines, group="default", auth=""):
         f"object_store: {{url: 'file://{folder}/objects'}}",
         f"auth: {{public_key_files: [{folder}/orion-token.pub], signing_key_file: {folder}/server.key, {auth}}}",
         f"postgres: {{listen: '127.0.0.1:{ports['postgres']}', dialect: postgres}}",
-        *(f"{it}: {{listen: '127.0.0.1:{ports[it]}'}}" for it in ("mysql", "redis", "grpc", "bolt")),
+        *(f"{it}: {{listen: '127.0.0.1:{ports[it]}'}}" for it in PLAIN_PORTS),
         "mcp: {allow_writes: true}",
     ]
     with servers.orion(folder / group, ports["http"], *config, *lines) as server:
@@ -176,6 +179,35 @@ def cypher(node, name, token, query, **parameters):
     address, errors = f"bolt://127.0.0.1:{node.ports['bolt']}", (neo4j.exceptions.Neo4jError,)
     with refusing(*errors), neo4j.GraphDatabase.driver(address, auth=(name, token)) as driver, driver.session() as link:
         return link.run(query, parameters).values()
+
+
+def cql(node, name, token, text, *values):
+    """Speaks version 4 of Cassandra's protocol. The values are bytes."""
+
+    def sized(content):
+        return struct.pack(">i", len(content)) + content
+
+    def ask(opcode, body):
+        link.sendall(bytes([4, 0, 0, 0, opcode]) + sized(body))
+        opcode, length = struct.unpack(">4xBi", replies.read(9))
+        reply = replies.read(length)
+        if opcode == 0:
+            raise Refused(reply[6:].decode(errors="replace"))
+        return reply
+
+    with create_connection(("127.0.0.1", node.ports["cql"]), PATIENCE) as link, link.makefile("rb") as replies:
+        ask(0x01, b"\0\0")
+        ask(0x0F, sized(f"\0me\0{token}".encode()))
+        options = struct.pack(">HBH", 1, 1, len(values)) + b"".join(map(sized, values))
+        return ask(0x07, sized(text.replace("KEYSPACE.", f"{name}.").encode()) + options)
+
+
+def arango(node, name, token, path, body):
+    return node.json(f"POST /_db/{name}/_api/{path}", body, token, port="aql")
+
+
+def aql(node, name, token, query, **parameters):
+    return arango(node, name, token, "cursor", {"query": query, "bindVars": parameters})["result"]
 
 
 def field(number, content):

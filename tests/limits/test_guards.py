@@ -14,6 +14,7 @@ import redis
 from doors import Refused
 
 READ, WRITE = "SELECT a FROM t", "INSERT INTO t (a) VALUES (2)"
+CQL_READ, CQL_WRITE = "SELECT k FROM KEYSPACE.c", "INSERT INTO KEYSPACE.c (k) VALUES (2)"
 NUMBERS = itertools.count()
 SCHEMA = """
     CREATE TABLE t (a INTEGER CHECK (a < 9), parent INTEGER REFERENCES other, data BLOB);
@@ -77,6 +78,8 @@ WAYS = [
     ("changes", route("GET /changes", lines=1), None, False),
     ("redis", lambda *to: doors.command(*to, "GET", "k"), lambda *to: doors.command(*to, "SET", "k", 1), False),
     ("bolt", lambda *to: doors.cypher(*to, "MATCH (n) RETURN n"), lambda *to: doors.cypher(*to, "CREATE ()"), False),
+    ("cql", lambda *to: doors.cql(*to, CQL_READ), lambda *to: doors.cql(*to, CQL_WRITE), False),
+    ("aql", lambda *to: doors.aql(*to, "RETURN c"), lambda *to: doors.aql(*to, "INSERT {} INTO c"), False),
     ("bucket", route("GET /kv/k"), route("PUT /kv/k", {"value": 1}), False),
     ("lock", None, route("POST /locks/l", {"ttl_ms": 1000}), False),
 ]
@@ -136,6 +139,8 @@ def name(fleet):
     node.orion("db", "create", name, "--group", "a")
     node.script(name, SCHEMA)
     node.http(f"PUT /{name}/kv/k", {"value": 0})
+    doors.cql(node, name, node.admin, "CREATE TABLE KEYSPACE.c (k int PRIMARY KEY)")
+    doors.arango(node, name, node.admin, "collection", {"name": "c"})
     for procedure, text in ("read", READ), ("write", WRITE):
         node.http(f"PUT /{name}/procedures/{procedure}", {"statements": [text]})
     return name

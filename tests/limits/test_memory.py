@@ -155,6 +155,27 @@ BODIES = {
     "cypher-paths": lambda *to: doors.cypher(
         *to, "CREATE (n) FOREACH (i IN range(1, 30) | CREATE (n)-[:R]->(n)) WITH n MATCH (n)-[*]->() RETURN count(*)"
     ),
+    "cql-frame": lambda *to: doors.cql(*to, "INSERT INTO app.c (k, v) VALUES (1, ?)", b"a" * (40 * M)),
+    "cql-text": lambda *to: doors.cql(*to, "SELECT * FROM app.c WHERE k IN (" + "1," * (5 * M) + "1)"),
+    "cql-nested": lambda *to: doors.cql(*to, f"INSERT INTO app.c (k, l) VALUES (1, {nested('[', '1', ']')})"),
+    "cql-relation": lambda *to: doors.cql(*to, f"SELECT * FROM app.c WHERE {'(k ' * 100_000}"),
+    "cql-count": lambda *to: doors.cql(*to, "INSERT INTO app.c (k, l) VALUES (1, ?)", b"\x7f\xff\xff\xff"),
+    "cql-elements": lambda *to: doors.cql(
+        *to, "INSERT INTO app.c (k, l) VALUES (1, ?)", (3 * M).to_bytes(4) + b"\0\0\0\4\0\0\0\1" * (3 * M)
+    ),
+    "cql-rows": lambda *to: doors.cql(
+        *to, f"UPDATE app.c SET v = ? WHERE k IN ({', '.join(map(str, range(10_000)))})", b"a" * M
+    ),
+    "aql-body": lambda *to: doors.aql(*to, "RETURN LENGTH(@x)", x="a" * (40 * M)),
+    "aql-parameter": lambda *to: doors.aql(*to, "RETURN LENGTH(@x)", x=[[]] * (3 * M)),
+    "aql-document": lambda *to: doors.arango(*to, "document/c", b'{"a":' * M + b"1" + b"}" * M),
+    "aql-documents": lambda *to: doors.arango(*to, "document/c", b"[" + b"{}," * (5 * M) + b"{}]"),
+    "aql-text": lambda *to: doors.aql(*to, "RETURN [" + "1," * (5 * M) + "1]"),
+    "aql-parentheses": lambda *to: doors.aql(*to, "RETURN " + nested("(", "1", ")")),
+    "aql-clauses": lambda *to: doors.aql(*to, "FOR a IN [1] " + "FILTER true " * 80_000 + "RETURN 1"),
+    "aql-string": lambda *to: doors.aql(*to, "RETURN REPEAT(REPEAT('a', 1e5), 1e5)"),
+    "aql-sort": lambda *to: doors.aql(*to, "FOR a IN 1..100000 FOR b IN 1..100000 SORT a * b LIMIT 1 RETURN a"),
+    "aql-result": lambda *to: doors.aql(*to, "FOR a IN 1..100000 FOR b IN 1..100000 RETURN 1..1000"),
     "lua-table": command("EVAL", "local t = {} for i = 1, 1e9 do t[i] = {} end", 0),
     "lua-string": command("EVAL", "return string.rep('a', 2e9)", 0),
     "lua-json": command("EVAL", "return #cjson.decode(ARGV[1])", 0, lambda: "[" + "1," * (15 * M) + "1]"),
@@ -199,6 +220,8 @@ def node(tmp_path_factory):
             CREATE TABLE t (a INTEGER); INSERT INTO t VALUES (1);
             CREATE VIEW endless AS SELECT 1 AS a, value AS b FROM generate_series(1, 2000000000)
         """)  # fmt: skip
+        doors.cql(node, "app", node.admin, "CREATE TABLE app.c (k int PRIMARY KEY, v blob, l list<int>)")
+        doors.arango(node, "app", node.admin, "collection", {"name": "c"})
         node.tenant = node.token("-d", "app")
         yield node
     if group:

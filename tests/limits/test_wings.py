@@ -23,7 +23,7 @@ def small_node(folder, monkeypatch):
             yield doors.Node(folder, {"http": port})
 
 
-@pytest.mark.parametrize("wing", ["postgres", "mysql", "redis", "grpc", "bolt"])
+@pytest.mark.parametrize("wing", ["postgres", "mysql", "redis", "grpc", "bolt", "cql", "aql"])
 def test_the_port_of_a_missing_wing_is_refused(tmp_path, wing):
     config = tmp_path / "orion.yaml"
     config.write_text(f"data_dir: {tmp_path}/data\nlisten: 127.0.0.1:0\n{wing}: {{listen: '127.0.0.1:0'}}\n")

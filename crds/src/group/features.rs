@@ -165,6 +165,14 @@ pub struct Protocols {
     /// `NEO4J_PASSWORD` to the Secrets of Databases.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub bolt: bool,
+    /// Whether to serve CQL on port 9042, and add `CASSANDRA_CONTACT_POINTS`, `CASSANDRA_KEYSPACE` and
+    /// `CASSANDRA_PASSWORD` to the Secrets of Databases.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub cql: bool,
+    /// Whether to serve AQL on port 8529, and add `ARANGO_URL`, `ARANGO_DATABASE` and `ARANGO_PASSWORD` to the
+    /// Secrets of Databases.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub aql: bool,
 }
 
 /// A dialect of SQL.

@@ -61,6 +61,10 @@ pub struct Config {
     pub redis_listen: Option<SocketAddr>,
     /// Where Bolt is served. `None` disables it.
     pub bolt_listen: Option<SocketAddr>,
+    /// Where CQL is served. `None` disables it.
+    pub cql_listen: Option<SocketAddr>,
+    /// Where AQL is served. `None` disables it.
+    pub aql_listen: Option<SocketAddr>,
     /// Where the MySQL protocol is served. `None` disables it.
     pub mysql_listen: Option<SocketAddr>,
     /// Where gRPC is served. `None` disables it.

@@ -382,6 +382,16 @@ bolt:
   # The address to listen on. Without one, the protocol is off. Tokens and TLS apply as for HTTP.
   # listen: 127.0.0.1:7687
 
+# CQL over Cassandra's protocol. The images have this wing, and the default build has not.
+cql:
+  # The address to listen on. Without one, the protocol is off. Tokens and TLS apply as for HTTP.
+  # listen: 127.0.0.1:9042
+
+# AQL over ArangoDB's HTTP API. The images have this wing, and the default build has not.
+aql:
+  # The address to listen on. Without one, the protocol is off. Tokens and TLS apply as for HTTP.
+  # listen: 127.0.0.1:8529
+
 # SQL and the change feed over gRPC.
 grpc:
   # The address to listen on. Without one, the protocol is off. Tokens and TLS apply as for HTTP.

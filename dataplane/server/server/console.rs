@@ -32,6 +32,8 @@ pub(super) fn router(
             mysql: port(config.mysql_listen),
             redis: port(config.redis_listen),
             bolt: port(config.bolt_listen),
+            cql: port(config.cql_listen),
+            aql: port(config.aql_listen),
             grpc: port(config.grpc_listen),
             use_tls: config.certificate.is_some(),
         },

@@ -22,6 +22,8 @@ pub(super) struct Listeners {
     mysql: Option<TcpListener>,
     redis: Option<TcpListener>,
     bolt: Option<TcpListener>,
+    cql: Option<TcpListener>,
+    aql: Option<TcpListener>,
     grpc: Option<TcpListener>,
 }
 
@@ -39,6 +41,8 @@ impl Listeners {
             mysql: bind(&mut config.mysql_listen).await?,
             redis: bind(&mut config.redis_listen).await?,
             bolt: bind(&mut config.bolt_listen).await?,
+            cql: bind(&mut config.cql_listen).await?,
+            aql: bind(&mut config.aql_listen).await?,
             grpc: bind(&mut config.grpc_listen).await?,
         })
     }
@@ -167,6 +171,22 @@ impl FrontEnds {
                 .router
                 .merge(procedures::router(http, &(Arc::clone(&bolt) as _)));
             all.ports.0.extend(listeners.bolt.map(|it| serve(it, bolt)));
+        }
+        #[cfg(feature = "cql")]
+        {
+            let cql = orion_cql::Server::new((*gateway).clone(), client.clone());
+            all.router = all
+                .router
+                .merge(procedures::router(http, &(Arc::clone(&cql) as _)));
+            all.ports.0.extend(listeners.cql.map(|it| serve(it, cql)));
+        }
+        #[cfg(feature = "aql")]
+        {
+            let aql = orion_aql::Server::new((*gateway).clone(), client.clone());
+            all.router = all
+                .router
+                .merge(procedures::router(http, &(Arc::clone(&aql) as _)));
+            all.ports.0.extend(listeners.aql.map(|it| serve(it, aql)));
         }
         #[cfg(feature = "grpc")]
         if let Some(listener) = listeners.grpc {

@@ -342,6 +342,16 @@ impl Server {
         self.config.bolt_listen
     }
 
+    /// Where it serves CQL.
+    pub fn cql_address(&self) -> Option<SocketAddr> {
+        self.config.cql_listen
+    }
+
+    /// Where it serves AQL.
+    pub fn aql_address(&self) -> Option<SocketAddr> {
+        self.config.aql_listen
+    }
+
     /// Where it serves the MySQL protocol.
     pub fn mysql_address(&self) -> Option<SocketAddr> {
         self.config.mysql_listen
@@ -381,6 +391,12 @@ impl Server {
         }
         if let Some(address) = self.bolt_address() {
             println!("  bolt          {address}");
+        }
+        if let Some(address) = self.cql_address() {
+            println!("  cql           {address}");
+        }
+        if let Some(address) = self.aql_address() {
+            println!("  aql           {address}");
         }
         if let Some(address) = self.mysql_address() {
             println!("  mysql         {address}");

@@ -11,7 +11,7 @@ const LAYERS: [(&str, &[&str]); 9] = [
     ("kernel", &["api", "kernel"]),
     ("session", &["api", "kernel", "session"]),
     ("sql", &["api", "kernel", "session", "sql"]),
-    ("graph", &["api", "graph"]),
+    ("graph", &["api", "kernel", "session", "graph"]),
     ("services", &["api", "kernel", "session", "services"]),
     ("fleet", &["api", "kernel", "session", "services", "fleet"]),
     (

@@ -11,6 +11,8 @@ mod automatic;
 mod bolt;
 mod branches;
 mod clocks;
+#[path = "../support/cql.rs"]
+mod cql;
 mod crashes;
 mod disk;
 mod dropped;

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 /// The keys that the operator must know or choose, even while it does not write them. Each has the field of
 /// the spec to use instead, if there is one.
-const OWNED: [(&str, Option<&str>); 34] = [
+const OWNED: [(&str, Option<&str>); 36] = [
     ("more_groups", None),
     ("public_url", Some("publicUrl")),
     ("http.tls", Some("tls")),
@@ -41,6 +41,8 @@ const OWNED: [(&str, Option<&str>); 34] = [
     ("mysql.listen", Some("protocols")),
     ("redis.listen", Some("protocols")),
     ("bolt.listen", Some("protocols")),
+    ("cql.listen", Some("protocols")),
+    ("aql.listen", Some("protocols")),
     ("grpc.listen", Some("protocols")),
     ("log.format", None),
 ];

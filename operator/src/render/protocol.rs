@@ -15,6 +15,8 @@ pub(crate) enum Protocol {
     Mysql,
     Grpc,
     Bolt,
+    Cql,
+    Aql,
 }
 
 /// What a client needs to connect to a database.
@@ -36,6 +38,8 @@ impl Protocol {
             mysql,
             grpc,
             bolt,
+            cql,
+            aql,
             ..
         } = protocols.unwrap_or_default();
         [
@@ -44,6 +48,8 @@ impl Protocol {
             mysql.then_some(Protocol::Mysql),
             grpc.then_some(Protocol::Grpc),
             bolt.then_some(Protocol::Bolt),
+            cql.then_some(Protocol::Cql),
+            aql.then_some(Protocol::Aql),
         ]
         .into_iter()
         .flatten()
@@ -57,6 +63,8 @@ impl Protocol {
             Protocol::Mysql => "mysql",
             Protocol::Grpc => "grpc",
             Protocol::Bolt => "bolt",
+            Protocol::Cql => "cql",
+            Protocol::Aql => "aql",
         }
     }
 
@@ -67,6 +75,8 @@ impl Protocol {
             Protocol::Mysql => 3306,
             Protocol::Grpc => 50051,
             Protocol::Bolt => 7687,
+            Protocol::Cql => 9042,
+            Protocol::Aql => 8529,
         }
     }
 
@@ -80,9 +90,9 @@ impl Protocol {
         };
         let password = escaped(token);
         // With `sslmode=require`, libpq would send the token to a server that it has not verified.
-        let (sslmode, redis, bolt) = match login.tls {
-            TlsPolicy::Required => ("verify-full", "rediss", "bolt+s"),
-            TlsPolicy::Disabled => ("disable", "redis", "bolt"),
+        let (sslmode, redis, bolt, http) = match login.tls {
+            TlsPolicy::Required => ("verify-full", "rediss", "bolt+s", "https"),
+            TlsPolicy::Disabled => ("disable", "redis", "bolt", "http"),
         };
         match self {
             Protocol::Postgres => vec![(
@@ -95,6 +105,16 @@ impl Protocol {
                 format!("mysql://orion:{password}@{address}/{database}"),
             )],
             Protocol::Grpc => vec![("ORION_GRPC_TARGET", address)],
+            Protocol::Cql => vec![
+                ("CASSANDRA_CONTACT_POINTS", login.host.to_owned()),
+                ("CASSANDRA_KEYSPACE", login.database.to_owned()),
+                ("CASSANDRA_PASSWORD", token.to_owned()),
+            ],
+            Protocol::Aql => vec![
+                ("ARANGO_URL", format!("{http}://{address}")),
+                ("ARANGO_DATABASE", login.database.to_owned()),
+                ("ARANGO_PASSWORD", token.to_owned()),
+            ],
             Protocol::Bolt => vec![
                 ("NEO4J_URI", format!("{bolt}://{address}")),
                 ("NEO4J_USERNAME", login.database.to_owned()),

@@ -426,6 +426,8 @@ fn a_secret_has_a_url_for_each_protocol() {
                 mysql: true,
                 grpc: false,
                 bolt: false,
+                cql: false,
+                aql: false,
             }),
         };
         let tokens = [TokenSecret {

@@ -28,13 +28,19 @@ pub static MYSQL: Traffic = Traffic::named("mysql");
 pub static REDIS: Traffic = Traffic::named("redis");
 /// The Bolt port.
 pub static BOLT: Traffic = Traffic::named("bolt");
+/// The CQL port.
+pub static CQL: Traffic = Traffic::named("cql");
+/// The AQL port.
+pub static AQL: Traffic = Traffic::named("aql");
 /// The gRPC port.
 pub static GRPC: Traffic = Traffic::named("grpc");
 /// The streams on which other groups relay requests. Those requests count as HTTP too.
 pub static RELAY: Traffic = Traffic::named("relay");
 
 /// All protocols.
-pub static ALL: [&Traffic; 8] = [&HTTP, &WEBSOCKET, &POSTGRES, &MYSQL, &REDIS, &BOLT, &GRPC, &RELAY];
+pub static ALL: [&Traffic; 10] = [
+    &HTTP, &WEBSOCKET, &POSTGRES, &MYSQL, &REDIS, &BOLT, &CQL, &AQL, &GRPC, &RELAY,
+];
 
 /// Counts as a connection until it is dropped.
 #[derive(Debug)]

@@ -72,6 +72,8 @@ pub struct Ports {
     pub redis: Option<u16>,
     pub grpc: Option<u16>,
     pub bolt: Option<u16>,
+    pub cql: Option<u16>,
+    pub aql: Option<u16>,
     /// Whether they require TLS.
     pub use_tls: bool,
 }

@@ -1,7 +1,8 @@
-//! Writes and reads through the PostgreSQL, MySQL, Redis, Bolt and gRPC ports, and pulls as Turso Sync does.
+//! Writes and reads through the PostgreSQL, MySQL, Redis, Bolt, CQL, AQL and gRPC ports, and pulls as Turso Sync does.
 //!
-//! A write first adds an entry to a stream, with a script, a path to the graph, and a row to a table of MySQL's dialect, which gRPC then
-//! changes. One transaction in PostgreSQL's dialect then adds the row to the ledger and to a table of its own. So in
+//! A write first adds an entry to a stream, a path to the graph, a row of CQL and a document. It adds a row to a table
+//! of MySQL's dialect, which gRPC then changes.
+//! One transaction in PostgreSQL's dialect then adds the row to the ledger and to a table of its own. So in
 //! every state of a database, those two tables have the same rows, and the others have at least these.
 
 use super::model::Database;
@@ -14,6 +15,9 @@ use crate::resp::{Redis, encode};
 use crate::site::eventually;
 use orion_core::port::free_address;
 use prost::Message;
+use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
 use tonic::transport::Endpoint;
 use tonic_prost::ProstCodec;
 
@@ -55,6 +59,8 @@ pub struct Ports {
     redis: u16,
     grpc: u16,
     bolt: u16,
+    cql: u16,
+    aql: u16,
 }
 
 impl Ports {
@@ -65,6 +71,8 @@ impl Ports {
             redis: free_address().port(),
             grpc: free_address().port(),
             bolt: free_address().port(),
+            cql: free_address().port(),
+            aql: free_address().port(),
         }
     }
 
@@ -75,9 +83,15 @@ impl Ports {
             redis,
             grpc,
             bolt,
+            cql,
+            aql,
         } = self;
         let experimental = match has_all_wings() {
-            true => format!("bolt: {{listen: '127.0.0.1:{bolt}'}}\n"),
+            true => format!(
+                "bolt: {{listen: '127.0.0.1:{bolt}'}}\n\
+                 cql: {{listen: '127.0.0.1:{cql}'}}\n\
+                 aql: {{listen: '127.0.0.1:{aql}'}}\n"
+            ),
             false => String::new(),
         };
         format!(
@@ -159,6 +173,41 @@ impl Clients {
         crate::bolt::transact(self.ports.bolt, &self.database, token, queries).await
     }
 
+    async fn cql(&self, statements: &[&str]) -> Result<String, String> {
+        let token = self.token.as_deref().unwrap_or_default();
+        crate::cql::run(self.ports.cql, &self.database, token, statements).await
+    }
+
+    /// Posts to ArangoDB's API, and returns the reply.
+    async fn arango(&self, path: &str, body: Value) -> Result<Value, String> {
+        let exchange = async {
+            let (mut stream, mut reply) = (
+                TcpStream::connect(("127.0.0.1", self.ports.aql)).await?,
+                String::new(),
+            );
+            let (token, body) = (self.token.as_deref().unwrap_or("none"), body.to_string());
+            let request = format!(
+                "POST /_db/{}/_api/{path} HTTP/1.1\r\nauthorization: Bearer {token}\r\nconnection: close\r\n\
+                 content-length: {}\r\n\r\n{body}",
+                self.database,
+                body.len()
+            );
+            stream.write_all(request.as_bytes()).await?;
+            stream.read_to_string(&mut reply).await?;
+            std::io::Result::Ok(serde_json::from_str(
+                reply.rsplit('\n').next().unwrap_or_default(),
+            )?)
+        };
+        exchange.await.map_err(|error| error.to_string())
+    }
+
+    async fn aql(&self, query: &str) -> Result<String, String> {
+        let reply = self
+            .arango("cursor", json!({"query": query, "batchSize": 100_000}))
+            .await?;
+        reply.get("result").map(Value::to_string).ok_or(reply.to_string())
+    }
+
     async fn redis(&self, command: &[&str]) -> String {
         let mut client = Redis::connect(self.ports.redis).await;
         let log_in = encode(&["AUTH", &self.database, self.token.as_deref().unwrap_or("none")]);
@@ -207,6 +256,17 @@ pub async fn write_to(world: &mut World, database: &Database) {
         ];
         eventually("the graph's transaction commits", async || {
             ports.cypher(&queries).await
+        })
+        .await;
+        let create =
+            "CREATE TABLE IF NOT EXISTS sale (shop int, n bigint, tags set<text>, PRIMARY KEY (shop, n))";
+        let update = format!("UPDATE sale SET tags = tags + {{'shop{row}'}} WHERE shop = 1 AND n = {row}");
+        eventually("CQL writes", async || ports.cql(&[create, &update]).await).await;
+        let upsert =
+            format!("UPSERT {{n: {row}}} INSERT {{n: {row}, shop: 'shop{row}'}} UPDATE {{}} IN sale");
+        eventually("AQL writes", async || {
+            ports.arango("collection", json!({"name": "sale"})).await?;
+            ports.aql(&upsert).await
         })
         .await;
     }
@@ -277,15 +337,20 @@ pub async fn check(server: &Server, database: &Database, rows: &[i64]) {
         .mysql("SELECT code, state, calls FROM visit WHERE code >= 'E'")
         .await;
     if has_all_wings() {
-        let shops = ports
-            .cypher(&["MATCH (:Sale)-[:IN]->(shop) RETURN shop.name"])
-            .await
-            .expect("the graph is read");
-        let is_there_once = |row: &&i64| shops.matches(&format!("shop{row}")).count() == 1;
-        assert!(
-            rows.iter().all(is_there_once),
-            "{database} lacks a path of {rows:?}: {shops}"
-        );
+        for shops in [
+            ports
+                .cypher(&["MATCH (:Sale)-[:IN]->(shop) RETURN shop.name"])
+                .await,
+            ports.cql(&["SELECT tags FROM sale WHERE shop = 1"]).await,
+            ports.aql("RETURN sale[*].shop").await,
+        ] {
+            let shops = shops.expect("the shops are read");
+            let is_there_once = |row: &&i64| shops.matches(&format!("shop{row}")).count() == 1;
+            assert!(
+                rows.iter().all(is_there_once),
+                "{database} lacks a shop of {rows:?}: {shops}"
+            );
+        }
     }
     for row in rows {
         assert!(

@@ -165,6 +165,14 @@ fn other_protocols(console: &Shared, database: &Database) -> Vec<(&'static str, 
             let scheme = if ports.use_tls { "bolt+s" } else { "bolt" };
             ("Bolt", format!("NEO4J_URI={scheme}://{host}:{port}\nNEO4J_USERNAME={name}\nNEO4J_PASSWORD=<token>"))
         }),
+        ports.cql.map(|port| {
+            let tls = if ports.use_tls { " --ssl" } else { "" };
+            ("CQL", format!("cqlsh {host} {port}{tls} -u {name} -p <token> -k '\"{name}\"'"))
+        }),
+        ports.aql.map(|port| {
+            let scheme = if ports.use_tls { "https" } else { "http" };
+            ("AQL", format!("ARANGO_URL={scheme}://{host}:{port}\nARANGO_DATABASE={name}\nARANGO_PASSWORD=<token>"))
+        }),
         ports.grpc.map(|port| {
             ("gRPC", format!("grpcurl{grpc} -H 'x-namespace: {name}' -H 'authorization: Bearer <token>' {host}:{port} list"))
         }),
