@@ -75,7 +75,9 @@ class Table:
         name, inner = parts(kind)
         if name == "tuple":
             return f"({', '.join(self.value(part) for part in inner)})"
-        entries = ", ".join(": ".join(self.value(part) for part in inner) for _ in range(self.rng.choice([0, 1, 1, 2])))
+        entries = [[self.value(part) for part in inner] for _ in range(self.rng.choice([0, 1, 1, 2]))]
+        # Of equal keys in a literal, Cassandra keeps any one.
+        entries = ", ".join(map(": ".join, dict(entries).items() if name == "map" else entries))
         return f"[{entries}]" if name == "list" else f"{{{entries}}}"
 
     def of(self, column: str, null: float = 0) -> str:
@@ -122,7 +124,9 @@ class Table:
                 f"[{self.value(inner[0])}] = {self.rng.choice(['null', self.value(inner[1])])}",
             ]
         if name == "list":
-            forms += [f"= {self.of(column)} + {column}", f"[{self.rng.randrange(2)}] = {self.value(inner[0])}"]
+            forms += [f"= {self.of(column)} + {column}"]
+            # In a batch with conditions, Cassandra may not read a static list.
+            forms += [f"[{self.rng.randrange(2)}] = {self.value(inner[0])}"] * (column not in self.statics)
         return f"{column} {self.rng.choice([*forms, f'= {self.of(column, 0.15)}'])}"
 
     def condition(self) -> str:
@@ -174,13 +178,17 @@ class Table:
                 f"token({', '.join(self.partition)}) {self.rng.choice(OPERATORS)} token({', '.join(map(self.of, self.partition))})"
             ]
         free = [name for name in self.types if not any(name in relation for relation in where)]
+        # Cassandra's CONTAINS also finds the removed elements of a static collection.
+        free = [name for name in free if name not in self.statics or self.types[name] not in COMPOUND]
         filters = [self.test(name) for name in self.some(free, 2)] if self.chance(0.35) else []
         if self.chance(0.2):
             groups = (self.partition + self.clustering)[
                 : len(self.partition) + self.rng.randint(0, len(self.clustering))
             ] * self.chance(0.5)
-            function = self.rng.choice(["count", "min", "max", "max", "sum", "avg"])
-            items = ", ".join([*groups, "count(*)", f"{function}({self.rng.choice(self.regular)})"])
+            column = self.rng.choice(self.regular)
+            # Cassandra's min() and max() give a timeuuid as a blob.
+            function = self.rng.choice(["count", "sum", "avg", *["min", "max"] * (self.types[column] != "timeuuid")])
+            items = ", ".join([*groups, "count(*)", f"{function}({column})"])
             end = (f" GROUP BY {', '.join(groups)}" if groups else "") + end
         elif self.chance(0.08):
             items = f"DISTINCT {', '.join(self.partition + self.statics[:1])}"

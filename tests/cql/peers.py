@@ -24,7 +24,7 @@ def wait_for_indexes(session: Session) -> None:
     """Cassandra builds an index in the background."""
 
     def check() -> None:
-        tables = "system_schema.indexes", 'system."IndexInfo"'
+        tables = "system_schema.indexes WHERE keyspace_name = 'k'", 'system."IndexInfo"'
         declared, built = ({row[0] for row in session.execute(f"SELECT index_name FROM {table}")} for table in tables)
         assert declared <= built
 

@@ -6,7 +6,8 @@ import random
 
 import generate
 import peers
-from cassandra import InvalidRequest
+from cassandra import InvalidRequest, ReadFailure
+from cassandra.cluster import NoHostAvailable
 from cassandra.protocol import ErrorMessage
 from cassandra.query import SimpleStatement, tuple_factory
 
@@ -19,7 +20,7 @@ def outcome(session, text, page=5000):
     try:
         result = session.execute(SimpleStatement(text, fetch_size=page), timeout=60)
         return result.column_names, [repr(row) for row in result]
-    except (InvalidRequest, ErrorMessage) as error:
+    except (InvalidRequest, ErrorMessage, NoHostAvailable, ReadFailure) as error:
         return error
 
 
@@ -32,6 +33,8 @@ def test_generated_statements_agree_or_are_refused(tmp_path):
         peers.cluster(own) as ours,
     ):
         reference, session = theirs.connect(), ours.connect()
+        # A conditional write has a timestamp in milliseconds, so it could lose against the driver's earlier one.
+        reference.use_client_timestamp = False
         for each in reference, session:
             each.row_factory = tuple_factory
             each.execute(KEYSPACE)
@@ -42,13 +45,25 @@ def test_generated_statements_agree_or_are_refused(tmp_path):
             # A write that Orion refuses must not make the tables differ.
             is_skipped = "Orion does not support" in str(actual) and not text.startswith("SELECT")
             expected = None if is_skipped else outcome(reference, text)
-            if isinstance(actual, Exception):
+            if isinstance(expected, NoHostAvailable | ReadFailure):
+                verdict = "Cassandra fails"
+            elif isinstance(actual, InvalidRequest | ErrorMessage):
                 verdict = "both refuse" if isinstance(expected, Exception) else "refused"
             else:
                 verdict = "agree" if actual == expected else "wrong"
             counts[verdict] += 1
             if verdict in ("refused", "wrong"):
-                print(f"{verdict}: {text}\n  Cassandra: {str(expected)[:400]}\n  Orion: {str(actual)[:400]}")
+                start = max(0, len(os.path.commonprefix([str(expected), str(actual)])) - 100)
+                print(f"{verdict}: {text}\n  Cassandra: {str(expected)[start:][:300]}\n  Orion: {str(actual)[start:][:300]}")
+
+        def compare_rows(table, cause):
+            expected, actual = (outcome(each, f"SELECT * FROM {table}")[1] for each in (reference, session))
+            if expected != actual:
+                counts["wrong"] += 1
+                theirs, ours = ([row for row in a if row not in b] for a, b in ((expected, actual), (actual, expected)))
+                print(f"wrong: the rows after {cause}\n  Cassandra: {theirs}\n  Orion: {ours}")
+                for each in reference, session:
+                    each.execute(f"TRUNCATE {table}")
 
         for number in range(STATEMENTS // STATEMENTS_OF_A_TABLE):
             table = generate.Table(rng, f"t{number}")
@@ -57,8 +72,10 @@ def test_generated_statements_agree_or_are_refused(tmp_path):
                 compare(text)
             peers.wait_for_indexes(reference)
             for _ in range(STATEMENTS_OF_A_TABLE):
-                compare(table.statement())
-            compare(f"SELECT * FROM {table.name}")
+                text = table.statement()
+                compare(text)
+                if not text.startswith("SELECT"):
+                    compare_rows(table.name, text)
     print(f"seed {SEED}: {dict(counts)}")
     assert counts["wrong"] == 0
     assert counts["agree"] > 0.7 * STATEMENTS

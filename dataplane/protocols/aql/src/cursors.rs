@@ -50,7 +50,7 @@ impl Cursor {
             number < self.batches.len(),
             self.allows_retry && self.batches.len() > 1,
         ) {
-            (true, _) => format!("true,\"id\":\"{id}\",\"nextBatchId\":{}", number + 1),
+            (true, _) => format!("true,\"id\":\"{id}\",\"nextBatchId\":\"{}\"", number + 1),
             (false, true) => format!("false,\"id\":\"{id}\""),
             (false, false) => "false".to_owned(),
         };

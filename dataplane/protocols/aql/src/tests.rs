@@ -104,6 +104,8 @@ fn queries_read_group_traverse_and_write() {
                 "FOR d IN v LET copy = (INSERT {n: 0} INTO v) COLLECT WITH COUNT INTO n RETURN n",
                 "[5]",
             ),
+            ("FOR n IN 1..3 LIMIT 1, null RETURN n", "[2,3]"),
+            ("RETURN DATE_DIFF(0, 1, 'h', 'Europe/Berlin')", "9"),
             ("FOR k IN ['new', 'a'] INSERT {_key: k} INTO v", "1210"),
             ("RETURN DOCUMENT(v, 'new')", "[null]"),
             (

@@ -16,7 +16,7 @@ const COLUMNS_MAX: usize = 1900;
 pub(crate) struct Table {
     pub name: String,
     /// In the order of `SELECT *`: the partition key, the clustering columns, and then the static and the regular
-    /// columns. Among each of the last two, collections that are not frozen come last, and the name decides.
+    /// columns. The last two are each sorted by name.
     pub columns: Vec<Column>,
     pub indexes: Vec<Index>,
     pub default_ttl: u32,
@@ -172,8 +172,7 @@ impl Table {
             }
             self.columns.push(column);
         }
-        self.columns[keys..]
-            .sort_by(|a, b| (a.role, !a.is_frozen, &a.name).cmp(&(b.role, !b.is_frozen, &b.name)));
+        self.columns[keys..].sort_by(|a, b| (a.role, &a.name).cmp(&(b.role, &b.name)));
         match self.has_counters()
             && self.columns[keys..]
                 .iter()

@@ -227,14 +227,14 @@ impl Compiler<'_, '_> {
     }
 
     fn limit(&mut self, offset: &Syntax, count: &Syntax, rest: &[Clause], plan: &mut Plan) -> Result<()> {
-        let mut number = |syntax| match self.constant(syntax)? {
-            Value::Null => Ok(0),
+        let mut number = |syntax, default| match self.constant(syntax)? {
+            Value::Null => Ok(default),
             value => value.as_float().filter(|number| *number >= 0.0).map_or_else(
                 || fail(OUT_OF_RANGE, "LIMIT value is not a number or out of range"),
                 |number| Ok(number as i64),
             ),
         };
-        let (offset, count) = (number(offset)?, number(count)?);
+        let (offset, count) = (number(offset, 0)?, number(count, i64::MAX)?);
         if self.settings.wants_full_count
             && self.depth == 0
             && !rest.iter().any(|clause| matches!(clause, Clause::Limit(..)))

@@ -10,6 +10,9 @@ use orion_graph::{Expr, Gather, Name, Result, Value};
 /// A call of a function or an operator.
 pub(super) fn call(name: &str, args: Vec<Expr>) -> Result<Expr> {
     let (counts, function) = functions::named(name)?;
+    if !counts.contains(&args.len()) && name.starts_with("DATE_") && !args.is_empty() {
+        return crate::error::unsupported(&format!("{name}() with {} arguments", args.len()));
+    }
     if !counts.contains(&args.len()) {
         return fail(
             ARGUMENT_COUNT,

@@ -1,5 +1,6 @@
 //! Applies the mutations of a batch. As in Cassandra, they all happen at one moment: a deletion wins over a value,
 //! the greater of two values wins, and a list's positions are those from before the batch.
+//! In a batch with conditions, the deletions of rows and of whole collections come before all else.
 
 use super::conditions;
 use super::write::Mutation;
@@ -41,7 +42,7 @@ impl Change {
     }
 }
 
-fn change(column: &Column, old: Vec<Cell>, changes: &[&Change]) -> Result<Vec<Cell>> {
+fn change(column: &Column, old: Vec<Cell>, changes: &[&Change], is_conditional: bool) -> Result<Vec<Cell>> {
     let (mut new, mut removed) = (Vec::new(), BTreeSet::new());
     let mut count = old
         .first()
@@ -91,10 +92,14 @@ fn change(column: &Column, old: Vec<Cell>, changes: &[&Change]) -> Result<Vec<Ce
             Change::Clear | Change::Delete => {}
         }
     }
-    if !changes.iter().any(|change| matches!(change, Change::Clear)) {
+    if !changes
+        .iter()
+        .any(|change| matches!(change, Change::Clear | Change::Delete))
+    {
         new.extend(old);
     }
-    let is_deleted = changes.iter().any(|change| matches!(change, Change::Delete));
+    let is_deleted = (column.is_frozen || !is_conditional)
+        && changes.iter().any(|change| matches!(change, Change::Delete));
     new.retain(|cell| !is_deleted && !removed.contains(&cell.path));
     new.sort_by(|a, b| {
         a.path
@@ -117,8 +122,13 @@ struct Touched<'a> {
 }
 
 impl Touched<'_> {
-    fn finish(&mut self, context: &mut Context<'_>) -> Result<()> {
-        let table = &self.layout.table;
+    fn finish(
+        &mut self,
+        context: &mut Context<'_>,
+        mutations: &[Mutation],
+        is_conditional: bool,
+    ) -> Result<()> {
+        let (table, marker) = (&self.layout.table, self.row.marker);
         let is_replaced = |position| {
             let changes = self.changes.get(&position);
             changes.is_some_and(|all| {
@@ -148,7 +158,15 @@ impl Touched<'_> {
                 &table.columns[*position],
                 std::mem::take(&mut self.row.columns[*position]),
                 changes,
+                is_conditional,
             )?;
+        }
+        let mut deleted = mutations.iter().flat_map(|mutation| &mutation.deleted);
+        if is_conditional && deleted.any(|keys| keys.contains(&self.row.key)) {
+            self.row.marker = marker;
+            self.row.columns[table.keys()..]
+                .iter_mut()
+                .for_each(|cells| cells.retain(|cell| cell.is_fresh));
         }
         Ok(())
     }
@@ -215,25 +233,25 @@ pub(super) fn apply(
             }
         }
     }
-    all.values_mut().try_for_each(|touched| touched.finish(context))?;
-    all.values().try_for_each(|touched| {
-        Store {
-            context,
-            layout: touched.layout,
+    let is_conditional = mutations.iter().any(|mutation| mutation.check.is_some());
+    all.values_mut()
+        .try_for_each(|touched| touched.finish(context, mutations, is_conditional))?;
+    for deletes in [is_conditional, !is_conditional] {
+        for Touched { layout, row, .. } in all.values().filter(|_| !deletes) {
+            Store { context, layout }.save(row)?;
         }
-        .save(&touched.row)
-    })?;
-    for mutation in mutations {
-        let mut store = Store {
-            context,
-            layout: &mutation.layout,
-        };
-        mutation
-            .deleted
-            .iter()
-            .try_for_each(|keys| store.delete(keys.clone()))?;
-        if mutation.has_ttl {
-            store.sweep()?;
+        for Mutation {
+            layout,
+            deleted,
+            has_ttl,
+            ..
+        } in mutations.iter().filter(|_| deletes)
+        {
+            let mut store = Store { context, layout };
+            deleted.iter().try_for_each(|keys| store.delete(keys.clone()))?;
+            if *has_ttl {
+                store.sweep()?;
+            }
         }
     }
     Ok(result)

@@ -12,7 +12,7 @@ use crate::table::{Role, Table};
 use crate::types::Type;
 use crate::wire::{Metadata, Put};
 use orion_graph::{Context, Result};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) enum Check {
     /// Whether the row must exist.
@@ -26,17 +26,33 @@ impl Check {
         let Condition::Holds(relations) = condition else {
             return Ok(Check::Exists(matches!(condition, Condition::Exists)));
         };
-        let tests = relations
+        let mut tests = relations
             .iter()
             .map(|relation| Test::new(relation, table, binder))
             .collect::<Result<Vec<_>>>()?;
-        for test in &tests {
+        for test in &mut tests {
             let takes_null = test.operator.is_equality() || test.operator == Operator::Unequal;
             let is_within_element = matches!(
                 (&test.part, test.operator),
                 (Part::Element(_), Operator::Contains | Operator::ContainsKey)
             );
+            let column = &table.columns[test.columns.start];
+            let is_empty = !column.is_frozen
+                && test.part == Part::Value
+                && test.operator.is_slice()
+                && binder.has_values()
+                && test.operands.contains_key(&Some(column.type_.key(&[0; 4])));
+            // Python's driver sends a null within a list as a value without bytes.
+            let is_blank = |values: &Vec<Vec<u8>>| values.first().is_some_and(Vec::is_empty);
+            if test.operator == Operator::In
+                && !matches!(column.type_, Type::Ascii | Type::Text | Type::Blob)
+                && test.part == Part::Value
+                && test.operands.values().any(is_blank)
+            {
+                test.operands.insert(None, Vec::new());
+            }
             if test.columns.start < table.keys()
+                || is_empty
                 || is_within_element
                 || (!takes_null && test.operands.contains_key(&None))
             {
@@ -76,6 +92,9 @@ pub(super) fn decide(
             layout: &first.layout,
         },
     );
+    if mutations.iter().any(|mutation| mutation.has_list) {
+        return invalid("IN on the PRIMARY KEY is not supported with conditional updates or deletions");
+    }
     let partition = &first.keys[0][..table.partition_keys()];
     if mutations.iter().any(|mutation| {
         mutation.layout.table.name != table.name
@@ -83,9 +102,30 @@ pub(super) fn decide(
     }) {
         return invalid("Batch with conditions cannot span multiple partitions or tables");
     }
+    // Cassandra reads the tested columns, the regular ones if a row is written, and the static ones if a statement with
+    // a condition names one.
+    let has_statics = mutations
+        .iter()
+        .any(|mutation| mutation.names_statics && mutation.check.is_some());
+    let has_rows = mutations
+        .iter()
+        .any(|mutation| mutation.keys[0].len() == table.keys());
+    let checks = mutations.iter().filter_map(|mutation| mutation.check.as_ref());
+    let tested = BTreeSet::from_iter(checks.flat_map(Check::columns));
+    let visible = |mut row: Row| {
+        for (position, cells) in row.columns.iter_mut().enumerate().skip(table.keys()) {
+            let is_read = if table.columns[position].role == Role::Static {
+                has_statics
+            } else {
+                has_rows
+            };
+            cells.retain(|_| is_read || tested.contains(&position));
+        }
+        row.exists(table).then_some(row)
+    };
     let blank = Row::new(table, partition)?;
     let statics = if table.has_statics() {
-        store.get(&blank.key)?.filter(|row| row.exists(table))
+        store.get(&blank.key)?.and_then(visible)
     } else {
         None
     };
@@ -116,7 +156,7 @@ pub(super) fn decide(
         {
             return invalid("Cannot mix IF NOT EXISTS with other conditions for the same row");
         }
-        let found = store.get(&row.key)?.filter(|row| row.exists(table));
+        let found = store.get(&row.key)?.and_then(visible);
         let exists = found.is_some();
         row = found.unwrap_or(row);
         statics.iter().for_each(|statics| row.adopt(table, statics));
@@ -132,7 +172,7 @@ pub(super) fn decide(
     }
     if kinds.keys().all(|key| *key == blank.key) && table.has_statics() {
         rows.extend(
-            first_row(&mut store, table, partition_of(&blank.key))?.map(|mut row| {
+            first_row(&mut store, partition_of(&blank.key), visible)?.map(|mut row| {
                 statics.iter().for_each(|statics| row.adopt(table, statics));
                 (Vec::new(), row)
             }),
@@ -162,7 +202,7 @@ fn result(
     shown: &[usize],
     context: &mut Context<'_>,
 ) -> Result<Vec<u8>> {
-    let mut seen = std::collections::BTreeSet::new();
+    let mut seen = BTreeSet::new();
     let shown = Vec::from_iter(
         shown
             .iter()

@@ -182,6 +182,7 @@ fn complete(
     };
     if !fits
         || table.has_counters()
+        || (index.is_attached && column.type_ == Type::Blob)
         || column.type_.contains(&Type::Duration)
         || (position == 0 && table.partition_keys() == 1)
     {

@@ -17,6 +17,8 @@ pub(super) struct Test {
     pub operator: Operator,
     /// One operand, or those of `IN`, by their sort keys. Each has a value for each column. Null has no key.
     pub operands: BTreeMap<Option<Vec<u8>>, Vec<Vec<u8>>>,
+    /// Whether `IN` has another number of operands than one, with those that are equal.
+    pub is_list: bool,
 }
 
 /// What is compared of the columns.
@@ -141,8 +143,9 @@ impl Test {
             part,
             operator,
             operands: BTreeMap::new(),
+            is_list: false,
         };
-        let values = match (&relation.operand, operator) {
+        let values: Vec<_> = match (&relation.operand, operator) {
             (Term::Tuple(all), Operator::In) => all
                 .iter()
                 .map(|term| test.operand(term, &name, &type_, table, binder))
@@ -158,6 +161,7 @@ impl Test {
             }
             (term, _) => vec![test.operand(term, &name, &type_, table, binder)?],
         };
+        test.is_list = values.len() != 1;
         for value in values {
             test.add(value, &type_, binder.has_values())?;
         }
@@ -201,6 +205,15 @@ impl Test {
                 }
                 let (keys, values): (Vec<_>, _) = parts.into_iter().unzip();
                 (Some(keys.concat()), values)
+            }
+            // The ring of tokens ends where it begins.
+            Some(token)
+                if self.part == Part::Token
+                    && matches!(self.operator, Operator::Less | Operator::AtMost)
+                    && integer(&token) == i64::MIN =>
+            {
+                self.operator = Operator::AtMost;
+                return self.add(Some(i64::MAX.to_be_bytes().into()), type_, is_known);
             }
             Some(value) => (Some(type_.key(&value)), vec![value]),
         };
@@ -265,7 +278,7 @@ impl Test {
             .then(|| column.type_.key(&[0; 4]));
         let is_equal =
             self.operands.contains_key(&subject) || (empty.is_some() && self.operands.contains_key(&empty));
-        match (self.operator, subject.or(empty), first) {
+        match (self.operator, subject, first) {
             (Operator::Equal | Operator::In, ..) => is_equal,
             (Operator::Unequal, ..) => !is_equal,
             (Operator::Less, Some(subject), Some(Some(operand))) => subject < *operand,

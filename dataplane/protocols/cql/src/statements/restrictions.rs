@@ -36,7 +36,8 @@ fn check(test: &Test, earlier: &[Test], table: &Table) -> Result<()> {
             test.operator == Operator::Equal && !column.is_frozen && matches!(column.type_, Type::Map(_))
         }
         Part::Token => test.operator != Operator::In,
-        Part::Value | Part::Tuple => column.is_frozen || is_within(test),
+        Part::Value if is_within(test) => !column.is_descending,
+        Part::Value | Part::Tuple => column.is_frozen,
     };
     if !is_valid || test.operands.contains_key(&None) {
         return invalid(format!(
@@ -72,9 +73,11 @@ impl Index {
                 Type::Text | Type::Ascii | Type::Boolean | Type::Uuid
             )
             && column.type_.parts().is_empty();
-        column.name == self.column
+        table.columns[test.columns.clone()]
+            .iter()
+            .any(|column| column.name == self.column)
             && match (self.target, &test.part, test.operator) {
-                (Target::Plain | Target::Full, Part::Value, operator) => {
+                (Target::Plain | Target::Full, Part::Value | Part::Tuple, operator) => {
                     operator == Operator::Equal || (has_ranges && operator.is_slice())
                 }
                 (Target::Values, _, Operator::Contains)
@@ -138,8 +141,7 @@ impl<'a> Restrictions<'a> {
     }
 
     pub fn has_many_partitions(&self) -> bool {
-        self.of(Role::PartitionKey)
-            .any(|test| test.operator == Operator::In && test.operands.len() != 1)
+        self.of(Role::PartitionKey).any(|test| test.is_list)
     }
 
     /// Whether the tests of the clustering columns are equalities of the first ones, and a range of the next.
@@ -177,7 +179,7 @@ impl<'a> Restrictions<'a> {
         let filters = Vec::from_iter(partition.chain(clustering).chain(others));
         let is_served = match &filters[..] {
             [] => !is_range || self.of(Role::Clustering).next().is_none(),
-            [only] => index(only).is_some(),
+            [only] => index(only).is_some() && only.columns.len() == 1,
             all => all.iter().all(|test| {
                 self.table
                     .indexes
@@ -266,7 +268,8 @@ impl<'a> Restrictions<'a> {
     pub fn lookup(&self) -> Option<(usize, &[u8])> {
         let is_indexed = |test: &&Test| {
             let is_found = |index: &Index| index.serves(test, self.table) && index.is_in_sqlite(self.table);
-            test.operator == Operator::Equal && self.table.indexes.iter().any(is_found)
+            (test.operator, &test.part) == (Operator::Equal, &Part::Value)
+                && self.table.indexes.iter().any(is_found)
         };
         self.tests
             .iter()

@@ -135,8 +135,7 @@ impl<'a> Query<'a> {
         };
         let restricts = |role| restrictions.of(role).next().is_some();
         let reads_rows = reads(Role::Clustering) || reads(Role::Regular);
-        if !reads_rows && reads(Role::Static) && restricts(Role::Clustering) && restrictions.has_partitions()
-        {
+        if !reads_rows && reads(Role::Static) && restricts(Role::Clustering) {
             return invalid("Cannot restrict clustering columns when selecting only static columns");
         }
         if uses_index && restrictions.has_many_partitions() {
@@ -298,8 +297,12 @@ struct Run<'a> {
     values: Vec<u8>,
 }
 
-/// The first row of a partition that exists, apart from that of the static columns.
-pub(super) fn first_row(source: &mut dyn Source, table: &Table, partition: &[u8]) -> Result<Option<Row>> {
+/// The first row of a partition that `keep` gives back, apart from that of the static columns.
+pub(super) fn first_row(
+    source: &mut dyn Source,
+    partition: &[u8],
+    keep: impl Fn(Row) -> Option<Row>,
+) -> Result<Option<Row>> {
     let mut scan = Scan {
         keys: [partition, &[1]].concat()..after(partition),
         is_reversed: false,
@@ -307,10 +310,10 @@ pub(super) fn first_row(source: &mut dyn Source, table: &Table, partition: &[u8]
         count: 1,
     };
     while let Some(row) = source.scan(&scan)?.pop() {
-        if row.exists(table) {
-            return Ok(Some(row));
-        }
         scan.keys.start = after(&row.key);
+        if let kept @ Some(_) = keep(row) {
+            return Ok(kept);
+        }
     }
     Ok(None)
 }
@@ -363,7 +366,9 @@ impl Run<'_> {
     /// Gives a row its static columns. Their own row counts only in a partition that has no other.
     fn complete(&mut self, mut row: Row) -> Result<Option<Row>> {
         let (table, partition) = (self.query.table, partition_of(&row.key).to_vec());
-        if !row.exists(table) || (row.is_static() && first_row(self.source, table, &partition)?.is_some()) {
+        let existing = |row: Row| row.exists(table).then_some(row);
+        if !row.exists(table) || (row.is_static() && first_row(self.source, &partition, existing)?.is_some())
+        {
             return Ok(None);
         }
         if table.has_statics() && !row.is_static() {

@@ -8,7 +8,7 @@ use super::terms::{Binder, Bound};
 use crate::error::{invalid, unsupported};
 use crate::row::Life;
 use crate::store::Layout;
-use crate::syntax::{Action, Assignment, Operator, Subject, Term, Write};
+use crate::syntax::{Action, Assignment, Subject, Term, Write};
 use crate::table::{Role, TTL_MAX, Table};
 use crate::types::{Type, from_json, integer, json_parts};
 use orion_graph::Result;
@@ -29,6 +29,10 @@ pub(super) struct Mutation {
     pub deleted: Vec<Range<Vec<u8>>>,
     pub check: Option<Check>,
     pub has_ttl: bool,
+    /// Whether `WHERE` has an `IN` with a list of keys.
+    pub has_list: bool,
+    /// Whether it names a static column.
+    pub names_statics: bool,
 }
 
 struct Planner<'a, 'b> {
@@ -40,6 +44,7 @@ struct Planner<'a, 'b> {
     changes: Vec<(usize, Change)>,
     /// The columns that the statement names, apart from its keys.
     named: Vec<usize>,
+    has_list: bool,
 }
 
 impl Mutation {
@@ -76,6 +81,7 @@ impl Mutation {
             positions,
             changes: Vec::new(),
             named: Vec::new(),
+            has_list: false,
         };
         let (keys, deleted) = match &write.action {
             Action::Insert(names, terms) => (vec![planner.insert(names, terms)?], Vec::new()),
@@ -94,7 +100,18 @@ impl Mutation {
                 planner.targets(write, check.as_ref())?
             }
         };
-        let changes = planner.changes;
+        let (changes, has_list) = (planner.changes, planner.has_list);
+        let names_statics =
+            (planner.named.iter()).any(|position| table.columns[*position].role == Role::Static);
+        let extends_static_list = |(position, change): &(usize, Change)| {
+            let column = &table.columns[*position];
+            column.role == Role::Static
+                && !column.is_frozen
+                && matches!((&column.type_, change), (Type::List(_), Change::Put(_)))
+        };
+        if has_list && changes.iter().any(extends_static_list) {
+            return unsupported("IN in a statement that adds to a static list");
+        }
         Ok(Mutation {
             keys,
             changes,
@@ -102,6 +119,8 @@ impl Mutation {
             deleted,
             check,
             has_ttl: ttl > 0,
+            has_list,
+            names_statics,
             layout,
         })
     }
@@ -175,7 +194,10 @@ impl Planner<'_, '_> {
                 Some(value) if column.is_key() => {
                     keys.push(value.present(&format!("the key column {}", column.name))?)
                 }
-                Some(value) => self.set(position, value),
+                Some(value) => {
+                    self.named.push(position);
+                    self.set(position, value);
+                }
             }
         }
         Ok(keys)
@@ -375,20 +397,12 @@ impl Planner<'_, '_> {
         {
             return unsupported("this multi-column relation in UPDATE or DELETE");
         }
-        if check.is_some()
-            && restrictions
-                .tests
-                .iter()
-                .any(|test| test.operator == Operator::In && test.operands.len() != 1)
-        {
-            return invalid("IN on the PRIMARY KEY is not supported with conditional updates or deletions");
-        }
+        self.has_list = restrictions.tests.iter().any(|test| test.is_list);
         let tested = check.map_or(&[][..], Check::columns);
         let is_static = |position: &usize| table.columns[*position].role == Role::Static;
         let is_only_static = !self.named.is_empty() && self.named.iter().chain(tested).all(is_static);
         let has_rows = restrictions.end_of_equalities(0) == table.keys();
-        let deletes_ranges = self.named.is_empty()
-            && (check.is_none() || (!tested.is_empty() && tested.iter().all(is_static)));
+        let deletes_ranges = self.named.is_empty() && check.is_none();
         if (is_only_static && restricts(Role::Clustering)) || !(is_only_static || has_rows || deletes_ranges)
         {
             return invalid(

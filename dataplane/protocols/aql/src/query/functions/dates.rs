@@ -42,7 +42,7 @@ functions! { context;
     "DATE_ADD" (3..=3) { [date, amount, name] => read(context, date).map(|date| shifted(date, float(amount), name)).transpose()? }
     "DATE_SUBTRACT" (3..=3) { [date, amount, name] => read(context, date).map(|date| shifted(date, -float(amount), name)).transpose()? }
     "DATE_DIFF" (3..=4) { [from, to, name, is_exact @ ..] => {
-        let (0, size) = unit(name)? else { return unsupported("DATE_DIFF() in months or years") };
+        let ((0, size), [] | [Value::Boolean(_)]) = (unit(name)?, is_exact) else { return unsupported("DATE_DIFF() in months or years, or with a time zone") };
         let count = read(context, from).zip(read(context, to)).map(|(from, to)| (to - from) as f64 / size as f64);
         count.map(|count| number(if is_exact.first().is_some_and(truth) { count } else { count.round() }))
     } }
