@@ -4,6 +4,7 @@ import os
 import pathlib
 import subprocess
 
+import fleets
 import pytest
 from arango import ArangoClient, ArangoServerError
 
@@ -55,6 +56,7 @@ def test_a_graph_keeps_its_edges_whole(target):
     graph.vertex_collection("lectures").insert({"_key": "math"})
     teaches.link("teachers/jon", "lectures/math")
     assert list(db.aql.execute("FOR v IN 1..3 OUTBOUND 'teachers/jon' GRAPH 'school' RETURN v._key")) == ["math"]
+    assert [edge["_to"] for edge in teaches.edges("teachers/jon")["edges"]] == ["lectures/math"]
     graph.delete_vertex("lectures/math")
     assert len(teaches) == 0
 
@@ -78,3 +80,13 @@ def test_collections_move_and_branch(target):
     notes.insert({"n": 2})
     assert [note["n"] for note in notes.all()] == [1, 2]
     assert len(connect(target, f"{target.name}_empty", target.server.options[1]).collection("notes")) == 0
+
+
+def test_a_restored_table_brings_its_definition(target):
+    db = connect(target)
+    db.create_collection("notes").add_index({"type": "persistent", "fields": ["n"], "unique": True})
+    db["notes"].insert({"n": 1})
+    version = fleets.version(target)
+    db.delete_collection("notes")
+    target.server.db("restore", target.name, "--table", "aql_notes", "--at", f"v{version}")
+    assert number_of(db["notes"].insert, {"n": 1}) == 1210

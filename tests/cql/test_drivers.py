@@ -8,6 +8,7 @@ import subprocess
 import sys
 import uuid
 
+import fleets
 import pytest
 from cassandra import AlreadyExists, Unauthorized
 from cassandra.auth import PlainTextAuthProvider
@@ -61,7 +62,7 @@ def test_cqlsh_runs_describes_and_copies(target, tmp_path):
     done = subprocess.run(
         [*command, "-u", "me", "-p", target.token, "-e", script], env=env, capture_output=True, text=True, check=False
     )
-    for expected in "|    é | {1, 2}", "| b, c |    {2}", "(2 rows)", f"CREATE TABLE {target.name}.t (":
+    for expected in "| {1, 2} |    é", "|    {2} | b, c", "(2 rows)", f"CREATE TABLE {target.name}.t (":
         assert expected in done.stdout, done.stdout + done.stderr
 
 
@@ -129,3 +130,12 @@ def test_a_keyspace_moves_and_branches(target, session):
     assert session.execute("SELECT sum(k) FROM t").one()[0] == 3
     with cluster(target, target.server.options[1]) as link:
         assert link.connect(f"{target.name}_empty").execute("SELECT count(*) FROM t").one()[0] == 0
+
+
+def test_a_restored_table_brings_its_definition(target, session):
+    session.execute("CREATE TABLE t (k int PRIMARY KEY)")
+    session.execute("INSERT INTO t (k) VALUES (1)")
+    version = fleets.version(target)
+    session.execute("ALTER TABLE t ADD email text")
+    target.server.db("restore", target.name, "--table", "cql_t", "--at", f"v{version}")
+    assert list(session.execute("SELECT * FROM t")) == [(1,)]

@@ -3,6 +3,7 @@
 import collections
 import contextlib
 import itertools
+import json
 import subprocess
 import urllib.request
 
@@ -44,6 +45,11 @@ def fleet(tmp_path_factory):
         for node in nodes:
             node.wait()
         yield nodes, token
+
+
+def version(target):
+    """The present version of its database."""
+    return str(json.load(target.server.opener.open(f"{target.server.url}/_orion/v1/databases/{target.name}"))["version"])
 
 
 def leads(node):

@@ -55,6 +55,18 @@ const OF_KEYS: [&str; 18] = [
 /// The tables whose rows are the schema that Cypher, CQL or AQL has defined.
 pub const CATALOGS: [&str; 3] = ["cypher_indexes", "cql__tables", "aql__objects"];
 
+/// The catalog in which CQL or AQL would define a table, and the condition for its row. `?` is the table's name.
+pub fn definition_of(table: &str) -> Option<(&'static str, &'static str)> {
+    match table.get(..4)? {
+        "cql_" => Some(("cql__tables", "'cql_' || name = ? COLLATE NOCASE")),
+        "aql_" => Some((
+            "aql__objects",
+            "kind = 'collection' AND 'aql_' || name = ? COLLATE NOCASE",
+        )),
+        _ => None,
+    }
+}
+
 /// Whether a query language would give wrong answers if this table alone went back to an earlier state.
 pub fn is_interwoven(table: &str) -> bool {
     let table = table.to_ascii_lowercase();

@@ -49,7 +49,11 @@ pub(crate) fn of_class(class: Class, message: String) -> Error {
     error(code, message)
 }
 
-pub(crate) fn of_session(error: hrana::Error) -> Error {
+pub(crate) fn of_session(mut error: hrana::Error) -> Error {
+    orion_session::replace_http_advice(
+        &mut error,
+        "the password is a token, and a keyspace is a database",
+    );
     let class = match error.known_code().unwrap_or(Code::Internal) {
         Code::Quota => Class::Overloaded,
         other => other.kind(),

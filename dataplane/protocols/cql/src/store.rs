@@ -65,8 +65,9 @@ impl Source for Vec<Row> {
     }
 }
 
+/// SQLite would take a missing column in double quotes for a text.
 pub(crate) fn identifier(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
+    format!("`{}`", name.replace('`', "``"))
 }
 
 /// A definition, and the parts of the statements for its rows.

@@ -12,6 +12,9 @@ pub(crate) const TTL_MAX: u32 = 630_720_000;
 /// LIMIT: SQLite has 2,000 columns.
 const COLUMNS_MAX: usize = 1900;
 
+/// The store keeps these beside the columns of CQL.
+const OWN_COLUMNS: [&str; 4] = ["_key", "_written", "_expires", "_cells"];
+
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Table {
     pub name: String,
@@ -21,6 +24,10 @@ pub(crate) struct Table {
     pub indexes: Vec<Index>,
     pub default_ttl: u32,
     pub comment: String,
+    /// The columns that were dropped. They can come back only with their type, because a client may have prepared
+    /// a statement for it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub dropped: Vec<Column>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -154,6 +161,7 @@ impl Table {
             indexes: Vec::new(),
             default_ttl: 0,
             comment: String::new(),
+            dropped: Vec::new(),
         }
         .with_columns(others)
     }
@@ -170,7 +178,25 @@ impl Table {
             if column.role == Role::Static && keys == self.partition_keys() {
                 return invalid("static columns are only allowed in a table with a clustering column");
             }
+            let kind = |column: &Column| (column.type_name(), column.role);
+            if self
+                .dropped
+                .extract_if(.., |old| old.name == column.name)
+                .any(|old| kind(&old) != kind(&column))
+            {
+                return invalid(format!(
+                    "Cannot re-add previously dropped column {} with another type or kind",
+                    column.name
+                ));
+            }
             self.columns.push(column);
+        }
+        if let Some(own) = self
+            .columns
+            .iter()
+            .find(|column| OWN_COLUMNS.contains(&&*column.name))
+        {
+            return unsupported(&format!("a column named {}", own.name));
         }
         self.columns[keys..].sort_by(|a, b| (a.role, &a.name).cmp(&(b.role, &b.name)));
         match self.has_counters()

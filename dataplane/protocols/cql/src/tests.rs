@@ -237,3 +237,18 @@ fn malformed_and_oversized_requests_are_errors() {
             .is_err()
     );
 }
+
+#[test]
+fn a_batch_with_conditions_deletes_first_and_a_column_comes_back_only_as_it_was() {
+    Keyspace::new().check(&[
+        ("CREATE TABLE t (p int, c int, l list<int>, v int, PRIMARY KEY (p, c))", ""),
+        ("INSERT INTO t (p, c, l, v) VALUES (1, 1, [1], 1)", ""),
+        ("INSERT INTO t (p, c) VALUES (1, 2)", ""),
+        ("BEGIN BATCH UPDATE t SET v = 2 WHERE p = 1 AND c = 1 IF v = 1; DELETE FROM t WHERE p = 1 APPLY BATCH", "true"),
+        ("SELECT * FROM t", "1|1|null|2"),
+        ("ALTER TABLE t DROP v", ""),
+        ("ALTER TABLE t ADD v float", "!"),
+        ("ALTER TABLE t ADD v int", ""),
+        ("SELECT * FROM t", ""),
+    ]);
+}

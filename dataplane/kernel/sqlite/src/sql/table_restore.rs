@@ -159,6 +159,7 @@ impl SavedTable {
                 )));
             }
             target.rebuild_text_indexes(name)?;
+            self.write_definition(target)?;
         }
         target.run("COMMIT", Vec::new()).map(drop)
     }
@@ -194,6 +195,46 @@ impl SavedTable {
                     self.name
                 )));
             }
+        }
+        Ok(())
+    }
+
+    /// A table of CQL or AQL gets the definition that it had, or loses its present one.
+    fn write_definition(&self, target: &mut Target<'_>) -> Result<(), Error> {
+        let Some((catalog, condition)) = orion_lexer::names::definition_of(&self.name) else {
+            return Ok(());
+        };
+        if target.number(
+            "SELECT count(*) FROM main.sqlite_schema WHERE name = ?",
+            &[catalog],
+        )? > 0
+        {
+            target.texts(
+                &format!("DELETE FROM main.{catalog} WHERE {condition}"),
+                &[&self.name],
+            )?;
+        }
+        if !self.file.table_exists(Some("main"), catalog).map_err(failed)? {
+            return Ok(());
+        }
+        let cells = |row: &rusqlite::Row<'_>| {
+            (0..row.as_ref().column_count())
+                .map(|index| row.get_ref(index).map(owned))
+                .collect::<rusqlite::Result<Vec<_>>>()
+        };
+        let row = self.file.query_row(
+            &format!("SELECT * FROM {catalog} WHERE {condition}"),
+            [&self.name],
+            cells,
+        );
+        if let Some(row) = row.optional().map_err(failed)? {
+            target.run(
+                &format!(
+                    "INSERT INTO main.{catalog} VALUES (?{})",
+                    ", ?".repeat(row.len() - 1)
+                ),
+                row,
+            )?;
         }
         Ok(())
     }

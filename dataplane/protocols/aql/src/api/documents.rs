@@ -269,8 +269,12 @@ pub(super) fn edges(call: &Call, name: &str, context: &mut Context<'_>) -> Resul
                 .map(|edge| (text(&get(&edge, "_key")), entries(&edge))),
         );
     }
+    let stats = map([
+        ("filtered", 0.into()),
+        ("scannedIndex", (all.len() as i64).into()),
+    ]);
     Ok(Reply::envelope(
         200,
-        map([("edges", all.into_values().collect()), ("stats", map([]))]),
+        map([("edges", all.into_values().collect()), ("stats", stats)]),
     ))
 }

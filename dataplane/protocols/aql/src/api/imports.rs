@@ -28,8 +28,8 @@ pub(super) fn answer(call: &Call, context: &mut Context<'_>) -> Result<Reply> {
                     .count(),
             )
         }
+        (None | Some(""), _) => return unsupported("an import of arrays of values; send objects"),
         (Some(_), _) => return fail(BAD_REQUEST, "expecting a JSON array in the request"),
-        (None, _) => return unsupported("an import without a type"),
     };
     if call.flag("overwrite") {
         collection.truncate(context)?;

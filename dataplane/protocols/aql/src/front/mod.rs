@@ -11,6 +11,7 @@ use bytes::{Buf, Bytes, BytesMut};
 use databases::Client;
 use orion_core::memory_pool::Reservation;
 use orion_core::traffic::AQL;
+use orion_graph::value::map;
 use orion_graph::{Error, Kind, Result};
 use orion_listener::{Ended, Socket};
 use percent_encoding::percent_decode_str;
@@ -256,6 +257,10 @@ async fn answer(server: &Server, client: &Client, call: &Call) -> Result<(Reply,
         return Box::pin(client.answer(server, call))
             .await
             .map(|reply| (reply, None));
+    }
+    // Drivers test their login with this request, also if `_system` stands for no database.
+    if client.session.is_err() && call.method == "GET" && call.path == ["_api", "collection"] {
+        return Ok((Reply::envelope(200, map([("result", Vec::new().into())])), None));
     }
     let session = client.session.as_ref().map_err(Error::clone)?;
     let (output, reservation) = session

@@ -56,6 +56,9 @@ struct Step {
     weight: f64,
 }
 
+/// Gets all steps, and the position of a path's last one.
+type Visitor<'a> = dyn FnMut(&mut Context<'_>, &[Step], usize) -> Result<Option<bool>> + 'a;
+
 impl Compiler<'_, '_> {
     pub fn traversal(&mut self, syntax: &Traversal) -> Result<Op> {
         let (options, keyword) = (
@@ -296,7 +299,7 @@ impl Walker {
         target: Option<&Name>,
         visits: Visits,
         context: &mut Context<'_>,
-        visit: &mut dyn FnMut(&mut Context<'_>, &[Step], usize) -> Result<Option<bool>>,
+        visit: &mut Visitor<'_>,
     ) -> Result<Flow> {
         let mut steps = vec![Step {
             vertex: start,

@@ -209,11 +209,11 @@ fn result(
             .filter(|position| !rows.is_empty() && seen.insert(**position)),
     );
     let mut values = Vec::new();
-    for index in 0..rows.len().max(1) {
+    for row in (0..rows.len().max(1)).map(|index| rows.get(index)) {
         values.bytes(Some(&[holds.into()]));
-        shown
-            .iter()
-            .for_each(|position| values.bytes(rows[index].value(table, **position).as_deref()));
+        for position in &shown {
+            values.bytes(row.and_then(|row| row.value(table, **position)).as_deref());
+        }
     }
     context.emit(values.len())?;
     let own = shown.iter().map(|position| {

@@ -105,13 +105,13 @@ pub(super) fn run(
                 .iter()
                 .filter(|name| !is_optional || layout.table.position(name).is_ok())
             {
-                if table.columns.remove(table.position(name)?).is_key()
-                    || table.indexes.iter().any(|index| index.column == *name)
-                {
+                let column = table.columns.remove(table.position(name)?);
+                if column.is_key() || table.indexes.iter().any(|index| index.column == *name) {
                     return invalid(format!(
                         "Cannot drop the column {name}, because the PRIMARY KEY or an index has it"
                     ));
                 }
+                table.dropped.push(column);
                 statements.push(format!("ALTER TABLE {object} DROP COLUMN {}", identifier(name)));
             }
         }

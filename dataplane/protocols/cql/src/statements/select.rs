@@ -268,7 +268,8 @@ impl<'a> Query<'a> {
             None if self.group == Some(0) => run.put(None, &self.selection.totals())?,
             None => {}
         }
-        let state = (is_cut && run.position.rows < self.limit).then(|| run.position.encode());
+        let state =
+            ((is_cut || run.is_full()) && run.position.rows < self.limit).then(|| run.position.encode());
         Ok(self
             .metadata(keyspace)
             .rows(run.position.rows - run.first_row, &run.values, state.as_deref()))

@@ -35,9 +35,11 @@ impl Bound {
     }
 }
 
+type Named<'a> = (&'a str, Bound<&'a [u8]>);
+
 pub(crate) struct Binder<'a> {
     /// Each has a name, or none has. While a statement is prepared, each marker has an empty value instead.
-    values: Option<Vec<(&'a str, Bound<&'a [u8]>)>>,
+    values: Option<Vec<Named<'a>>>,
     variables: BTreeMap<usize, (String, Type)>,
     pub now: Timestamp,
 }

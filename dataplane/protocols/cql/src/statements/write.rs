@@ -18,6 +18,8 @@ use std::sync::Arc;
 /// The positions of appended elements start here, after all that a list has.
 const APPENDED: i64 = 1 << 32;
 
+type Ranges = Vec<Range<Vec<u8>>>;
+
 pub(super) struct Mutation {
     pub layout: Arc<Layout>,
     /// The primary keys of its rows. They are partition keys if it changes only static columns, or deletes ranges.
@@ -26,7 +28,7 @@ pub(super) struct Mutation {
     pub changes: Vec<(usize, Change)>,
     /// What an `INSERT` leaves in its row.
     pub marker: Option<Life>,
-    pub deleted: Vec<Range<Vec<u8>>>,
+    pub deleted: Ranges,
     pub check: Option<Check>,
     pub has_ttl: bool,
     /// Whether `WHERE` has an `IN` with a list of keys.
@@ -103,15 +105,7 @@ impl Mutation {
         let (changes, has_list) = (planner.changes, planner.has_list);
         let names_statics =
             (planner.named.iter()).any(|position| table.columns[*position].role == Role::Static);
-        let extends_static_list = |(position, change): &(usize, Change)| {
-            let column = &table.columns[*position];
-            column.role == Role::Static
-                && !column.is_frozen
-                && matches!((&column.type_, change), (Type::List(_), Change::Put(_)))
-        };
-        if has_list && changes.iter().any(extends_static_list) {
-            return unsupported("IN in a statement that adds to a static list");
-        }
+        check_lists(table, &changes, has_list)?;
         Ok(Mutation {
             keys,
             changes,
@@ -135,6 +129,41 @@ impl Mutation {
                     .map(|(_, change)| change.bytes())
                     .sum::<usize>())
     }
+}
+
+/// Refuses the changes of a list that Cassandra applies one after the other, or once for each row.
+fn check_lists(table: &Table, changes: &[(usize, Change)], has_many_keys: bool) -> Result<()> {
+    let lists = table
+        .columns
+        .iter()
+        .enumerate()
+        .filter(|(_, column)| !column.is_frozen && matches!(column.type_, Type::List(_)));
+    for (position, column) in lists {
+        let own = Vec::from_iter(
+            changes
+                .iter()
+                .filter(|(own, _)| *own == position)
+                .map(|(_, change)| change),
+        );
+        if has_many_keys
+            && column.role == Role::Static
+            && own.iter().any(|change| matches!(change, Change::Put(_)))
+        {
+            return unsupported("IN in a statement that adds to a static list");
+        }
+        let reads = own
+            .iter()
+            .any(|change| matches!(change, Change::At(..) | Change::Without(_)));
+        if reads
+            && own.len() > 1
+            && !own
+                .iter()
+                .all(|change| matches!(change, Change::At(_, Some(_), _)))
+        {
+            return unsupported("these changes of one list in one statement");
+        }
+    }
+    Ok(())
 }
 
 impl Planner<'_, '_> {
@@ -375,7 +404,7 @@ impl Planner<'_, '_> {
     }
 
     /// The keys that `WHERE` selects, and the ranges of a `DELETE` without columns.
-    fn targets(&mut self, write: &Write, check: Option<&Check>) -> Result<(Vec<Keys>, Vec<Range<Vec<u8>>>)> {
+    fn targets(&mut self, write: &Write, check: Option<&Check>) -> Result<(Vec<Keys>, Ranges)> {
         let (table, restrictions) = (
             self.table,
             Restrictions::new(&write.relations, self.table, self.binder)?,
