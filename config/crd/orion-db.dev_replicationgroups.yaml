@@ -1223,6 +1223,21 @@ spec:
               protocols:
                 description: The client protocols that the nodes serve besides HTTP.
                 properties:
+                  aql:
+                    description: |-
+                      Whether to serve AQL on port 8529, and add `ARANGO_URL`, `ARANGO_DATABASE` and `ARANGO_PASSWORD` to the
+                      Secrets of Databases.
+                    type: boolean
+                  bolt:
+                    description: |-
+                      Whether to serve Cypher over Bolt on port 7687, and add `NEO4J_URI`, `NEO4J_USERNAME` and
+                      `NEO4J_PASSWORD` to the Secrets of Databases.
+                    type: boolean
+                  cql:
+                    description: |-
+                      Whether to serve CQL on port 9042, and add `CASSANDRA_CONTACT_POINTS`, `CASSANDRA_KEYSPACE` and
+                      `CASSANDRA_PASSWORD` to the Secrets of Databases.
+                    type: boolean
                   grpc:
                     description: "Whether to serve gRPC on port 50051, and add `ORION_GRPC_TARGET` to the Secrets of Databases."
                     type: boolean

@@ -17,13 +17,13 @@ rules:
   resources: [replicationgroups]
   verbs: [get, list, watch, create, patch, delete]
 - apiGroups: [orion-db.dev]
-  resources: [databases]
+  resources: [databases, migrationrollouts]
   verbs: [get, list, watch, patch]
 - apiGroups: [orion-db.dev]
   resources: [placementmoves]
   verbs: [get, list, watch, create, delete]
 - apiGroups: [orion-db.dev]
-  resources: [fleets/status, replicationgroups/status, databases/status, placementmoves/status]
+  resources: [fleets/status, replicationgroups/status, databases/status, placementmoves/status, migrationrollouts/status]
   verbs: [patch]
 # Needed where setting blockOwnerDeletion requires permission on the owner's finalizers.
 - apiGroups: [orion-db.dev]
@@ -80,7 +80,7 @@ rules:
   verbs: [get]
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
-  resourceNames: [replicationgroups.orion-db.dev, databases.orion-db.dev, placementmoves.orion-db.dev, fleets.orion-db.dev]
+  resourceNames: [replicationgroups.orion-db.dev, databases.orion-db.dev, placementmoves.orion-db.dev, fleets.orion-db.dev, migrationrollouts.orion-db.dev]
   verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

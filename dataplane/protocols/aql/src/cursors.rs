@@ -46,13 +46,9 @@ pub(crate) struct Cursors(Mutex<HashMap<DatabaseId, HashMap<String, Open>>>);
 impl Cursor {
     /// The reply with a batch. Their numbers start at 1.
     pub fn reply(&self, status: u16, id: &str, number: usize) -> Reply {
-        let more = match (
-            number < self.batches.len(),
-            self.allows_retry && self.batches.len() > 1,
-        ) {
-            (true, _) => format!("true,\"id\":\"{id}\",\"nextBatchId\":\"{}\"", number + 1),
-            (false, true) => format!("false,\"id\":\"{id}\""),
-            (false, false) => "false".to_owned(),
+        let more = match number < self.batches.len() {
+            true => format!("true,\"id\":\"{id}\",\"nextBatchId\":\"{}\"", number + 1),
+            false => "false".to_owned(),
         };
         let end = format!(
             "],\"hasMore\":{more},{},\"error\":false,\"code\":{status}}}",
