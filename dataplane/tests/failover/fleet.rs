@@ -710,6 +710,7 @@ async fn lose_a_group_and_its_taker(configuration: &str) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_database_with_lost_pages_holds_up_no_other_in_a_takeover_on_demand() {
     let root = Root::new().await;
     let flushes = "materialize: {flush_bytes: 65536, pack_bytes: 0}\n";

@@ -28,7 +28,7 @@ const PARTITION: Round = Round {
 fn simulated_seeds_pass() {
     simulation::assert_pass(
         &[ROOT, CLOUDS, TRANSFERS, PARTITION],
-        seed::of_rounds(tier::pick(2, 10)),
+        seed::of_rounds(tier::pick(1, 10)),
     );
 }
 

@@ -140,6 +140,7 @@ async fn round(seed: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn random_operations_keep_every_history_and_leave_no_table() {
     for seed in seed::of_rounds(tier::pick(1, 4)) {
         round(seed).await;

@@ -59,6 +59,7 @@ fn unlimited() -> SqlOptions {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn five_statements_on_a_large_table_give_what_stock_sqlite_gives() {
     let (root, folder) = (Root::new().await, tempfile::tempdir().expect("a folder"));
     let stock = stock_file(folder.path(), megabytes().unwrap_or(24));

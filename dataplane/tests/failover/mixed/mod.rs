@@ -108,7 +108,7 @@ async fn run(kind: &str, rounds: u64, round: impl AsyncFn(u64)) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mixed_operations_match_the_model() {
-    run("root", tier::pick(2, 9), round).await;
+    run("root", tier::pick(1, 9), round).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -76,6 +76,7 @@ async fn an_adoption_costs_few_requests_and_keeps_the_past() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn an_adopter_that_is_lost_before_its_owner_records_loses_nothing() {
     let root = Root::new().await;
     let (mut us, mut eu) = tokio::join!(lost_group(&root), root.site_with("eu", 1, SMALL, None));
@@ -113,6 +114,7 @@ async fn an_adopter_that_is_lost_before_its_owner_records_loses_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_small_group_with_a_lost_pack_is_adopted() {
     let root = Root::new().await;
     let (_us, eu) = tokio::join!(

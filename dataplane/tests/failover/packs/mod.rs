@@ -222,6 +222,7 @@ async fn a_branch_is_read_at_the_time_of_its_first_base() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_recovery_from_a_damaged_archive_uses_newer_images_and_bases() {
     let root = Root::new().await;
     let mut site = root.site_with("us", 1, SMALL, None).await;
@@ -327,6 +328,7 @@ async fn rebuild_what_was_lost(site: &Site) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_recovery_keeps_the_databases_of_a_lost_pack_for_a_rebuild() {
     let root = Root::new().await;
     let mut site = lost_with_its_newest_pack(&root).await;

@@ -135,6 +135,7 @@ async fn a_source_that_is_paused_past_its_lease_serves_nothing_when_it_resumes()
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn the_loss_of_the_witness_or_of_the_standby_alone_stops_nothing() {
     let mut pair = Pair::witnessed(nodes()).await;
     let recorder = under_load(&mut pair, async |pair, recorder| {

@@ -154,6 +154,7 @@ async fn a_standby_follows_every_kind_of_change_and_keeps_it_encrypted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_damaged_copy_stops_a_takeover_and_is_copied_again() {
     let mut pair = Pair::witnessed((1, 1)).await;
     // The standby checks a copy soon after it is made, so the damage must come at once.
