@@ -147,11 +147,11 @@ fn a_batch_happens_at_one_moment_and_conditions_decide() {
     Keyspace::new().check(&[
         ("CREATE TABLE t (p int PRIMARY KEY, v int, l list<int>, m map<text, int>)", ""),
         ("INSERT INTO t (p, l, m) VALUES (1, [1, 2], {'a': 1}) IF NOT EXISTS", "true"),
-        ("INSERT INTO t (p) VALUES (1) IF NOT EXISTS", "false|1|null|[1, 2]|{'a': 1}"),
+        ("INSERT INTO t (p) VALUES (1) IF NOT EXISTS", "false|1|[1, 2]|{'a': 1}|null"),
         ("BEGIN BATCH UPDATE t SET v = 9, l = [0] + l WHERE p = 1 UPDATE t SET v = 3, l[0] = 5, m = m - {'a'} WHERE p = 1 APPLY BATCH", ""),
         ("BEGIN BATCH DELETE FROM t WHERE p = 2 INSERT INTO t (p) VALUES (2) APPLY BATCH", ""),
         ("BEGIN BATCH INSERT INTO t (p) VALUES (3) UPDATE t SET l[9] = 1 WHERE p = 1 APPLY BATCH", "!"),
-        ("SELECT * FROM t", "1|9|[0, 5, 2]|null"),
+        ("SELECT * FROM t", "1|[0, 5, 2]|null|9"),
         ("UPDATE t SET v = 1 WHERE p = 1 IF l[1] = 5 AND v > 9", "false|[0, 5, 2]|9"),
         ("INSERT INTO t (p) VALUES (4) USING TIMESTAMP 1", "!"),
     ]);
@@ -169,7 +169,7 @@ fn each_cell_expires_by_itself_and_its_space_is_freed() {
     ]);
     keyspace.now += jiff::SignedDuration::from_secs(10);
     keyspace.check(&[
-        ("SELECT * FROM t", "1|null|[2]"),
+        ("SELECT * FROM t", "1|[2]|null"),
         ("INSERT INTO t (p) VALUES (5) USING TTL 10", ""),
     ]);
     assert_eq!(

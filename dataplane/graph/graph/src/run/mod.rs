@@ -144,7 +144,7 @@ fn push(
         return sink(context, row);
     };
     if context.depth >= DEPTH_MAX {
-        return Kind::Unsupported.fail(format!("the query has more than {DEPTH_MAX} steps in a row"));
+        return Kind::Unsupported.fail(format!("a query may have at most {DEPTH_MAX} steps in a row"));
     }
     context.depth += 1;
     let flow = apply(op, state, context, row, &mut |context, row| {
