@@ -80,6 +80,8 @@ test("the list shows, filters and sorts by what tells tenants apart", async () =
         ["schema=1_<b>.sql&kind=No branches", TENANTS],
     ]) {
         await go(page, `/databases?${query}`);
+        await page.getByRole("heading", { name: "Databases", exact: true }).waitFor();
+        await page.getByText("still being read").waitFor({ state: "detached" });
         assert.deepEqual(await names(), expected, query);
     }
     await page.getByLabel("Order").selectOption("Largest first");

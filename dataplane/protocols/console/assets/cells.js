@@ -14,7 +14,7 @@ async function save(cell, text, post) {
     const fields = { table: table.dataset.table ?? "", key: row.dataset.key ?? "", column, was, text };
     const html = await post(table.dataset.url ?? "", new URLSearchParams(fields));
     const saved = html.getElementById("saved");
-    if (!saved) throw new Error(html.querySelector(".notice")?.textContent ?? "The value was not saved.");
+    if (!saved) throw new Error(html.querySelector("#main .notice")?.textContent ?? "The value was not saved.");
     // The column may be a part of the row's key.
     row.dataset.key = saved.dataset.key;
     const link = row.querySelector(".action a");

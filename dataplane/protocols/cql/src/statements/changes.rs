@@ -1,6 +1,6 @@
 //! Applies the mutations of a batch. As in Cassandra, they all happen at one moment: a deletion wins over a value,
 //! the greater of two values wins, and a list's positions are those from before the batch.
-//! In a batch with conditions, the deletions of rows and of whole collections come before all else.
+//! In a batch with conditions, the deletions of partitions and of ranges come before all else.
 
 use super::conditions;
 use super::write::Mutation;
@@ -42,7 +42,7 @@ impl Change {
     }
 }
 
-fn change(column: &Column, old: Vec<Cell>, changes: &[&Change], is_conditional: bool) -> Result<Vec<Cell>> {
+fn change(column: &Column, old: Vec<Cell>, changes: &[&Change]) -> Result<Vec<Cell>> {
     let (mut new, mut removed) = (Vec::new(), BTreeSet::new());
     let mut count = old
         .first()
@@ -92,14 +92,10 @@ fn change(column: &Column, old: Vec<Cell>, changes: &[&Change], is_conditional: 
             Change::Clear | Change::Delete => {}
         }
     }
-    if !changes
-        .iter()
-        .any(|change| matches!(change, Change::Clear | Change::Delete))
-    {
+    if !changes.iter().any(|change| matches!(change, Change::Clear)) {
         new.extend(old);
     }
-    let is_deleted = (column.is_frozen || !is_conditional)
-        && changes.iter().any(|change| matches!(change, Change::Delete));
+    let is_deleted = changes.iter().any(|change| matches!(change, Change::Delete));
     new.retain(|cell| !is_deleted && !removed.contains(&cell.path));
     new.sort_by(|a, b| {
         a.path
@@ -122,12 +118,7 @@ struct Touched<'a> {
 }
 
 impl Touched<'_> {
-    fn finish(
-        &mut self,
-        context: &mut Context<'_>,
-        mutations: &[Mutation],
-        is_conditional: bool,
-    ) -> Result<()> {
+    fn finish(&mut self, context: &mut Context<'_>, early: &[&Mutation]) -> Result<()> {
         let (table, marker) = (&self.layout.table, self.row.marker);
         let is_replaced = |position| {
             let changes = self.changes.get(&position);
@@ -158,11 +149,10 @@ impl Touched<'_> {
                 &table.columns[*position],
                 std::mem::take(&mut self.row.columns[*position]),
                 changes,
-                is_conditional,
             )?;
         }
-        let mut deleted = mutations.iter().flat_map(|mutation| &mutation.deleted);
-        if is_conditional && deleted.any(|keys| keys.contains(&self.row.key)) {
+        let mut deleted = early.iter().flat_map(|mutation| &mutation.deleted);
+        if deleted.any(|keys| keys.contains(&self.row.key)) {
             self.row.marker = marker;
             self.row.columns[table.keys()..]
                 .iter_mut()
@@ -234,25 +224,32 @@ pub(super) fn apply(
         }
     }
     let is_conditional = mutations.iter().any(|mutation| mutation.check.is_some());
+    let (early, late): (Vec<_>, Vec<_>) = mutations.iter().partition(|mutation| {
+        is_conditional && mutation.keys[0].len() == mutation.layout.table.partition_keys()
+    });
     all.values_mut()
-        .try_for_each(|touched| touched.finish(context, mutations, is_conditional))?;
-    for deletes in [is_conditional, !is_conditional] {
-        for Touched { layout, row, .. } in all.values().filter(|_| !deletes) {
-            Store { context, layout }.save(row)?;
-        }
-        for Mutation {
-            layout,
-            deleted,
-            has_ttl,
-            ..
-        } in mutations.iter().filter(|_| deletes)
-        {
-            let mut store = Store { context, layout };
-            deleted.iter().try_for_each(|keys| store.delete(keys.clone()))?;
-            if *has_ttl {
-                store.sweep()?;
-            }
+        .try_for_each(|touched| touched.finish(context, &early))?;
+    delete(&early, context)?;
+    for Touched { layout, row, .. } in all.values() {
+        Store { context, layout }.save(row)?;
+    }
+    delete(&late, context).map(|()| result)
+}
+
+/// Deletes the rows that the mutations name, and some that have expired.
+fn delete(mutations: &[&Mutation], context: &mut Context<'_>) -> Result<()> {
+    for mutation in mutations {
+        let mut store = Store {
+            context,
+            layout: &mutation.layout,
+        };
+        mutation
+            .deleted
+            .iter()
+            .try_for_each(|keys| store.delete(keys.clone()))?;
+        if mutation.has_ttl {
+            store.sweep()?;
         }
     }
-    Ok(result)
+    Ok(())
 }
