@@ -1,8 +1,8 @@
 //! Cypher for the graph of `orion-graph`, with the meaning that Neo4j 5 gives it.
 //!
-//! The `parser` makes a syntax tree, which needs no database. Within the query's transaction, `compile` checks
-//! its variables and types and plans it with the indexes at hand. `orion-graph` runs the plan, and calls this
-//! crate's `functions` and `procedures`.
+//! The `parser` makes a syntax tree, which needs no database. Within the query's transaction, `compile`
+//! checks its variables and types and plans it with the indexes at hand. `orion-graph` runs the plan, and
+//! calls this crate's `functions` and `procedures`.
 
 mod ast;
 mod compile;

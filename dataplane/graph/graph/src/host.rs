@@ -1,4 +1,5 @@
-//! The [`Host`] is a query's transaction, and the [`Context`] is all that a running query has besides its row.
+//! The [`Host`] is a query's transaction, and the [`Context`] is all that a running query has besides its
+//! row.
 
 use crate::store::State;
 use crate::value::Properties;

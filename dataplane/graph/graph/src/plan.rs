@@ -1,7 +1,7 @@
 //! A [`Plan`] is a list of operators. Each takes a row, and passes any number of rows to the next one.
 //!
-//! All operators of a query share one [`Row`], in which each variable has its own [`Slot`]. One operator sets a
-//! slot, and later ones only read it.
+//! All operators of a query share one [`Row`], in which each variable has its own [`Slot`]. One operator sets
+//! a slot, and later ones only read it.
 
 use crate::store::{Index, Table};
 use crate::{Context, Expr, Name, Result, Value};
@@ -24,8 +24,8 @@ pub type Producer = Box<dyn Fn(&mut Context<'_>, &mut Row, &mut crate::Sink<'_>)
 
 /// An operator.
 ///
-/// INVARIANT: an operator that changes the graph stands between two [`Op::Buffer`]s, unless nothing is on that
-/// side. So no other operator reads while it writes, and no limit cuts its work short.
+/// INVARIANT: an operator that changes the graph stands between two [`Op::Buffer`]s, unless nothing is on
+/// that side. So no other operator reads while it writes, and no limit cuts its work short.
 pub enum Op {
     /// Passes a row for each node or edge of a source.
     Find(Slot, Source),
@@ -178,7 +178,8 @@ pub enum Fold {
     Count,
     /// A list of them.
     Collect,
-    /// The function combines the result so far with the next value. Without values, the result is the last field.
+    /// The function combines the result so far with the next value. Without values, the result is the last
+    /// field.
     Reduce(crate::Function, Value),
 }
 

@@ -6,7 +6,8 @@ use orion_heap::Growth;
 use orion_session::{Abort, Transaction};
 use std::time::{Duration, Instant};
 
-/// Runs a query in a procedure's transaction. `time` is what its client allows, if that has a limit of its own.
+/// Runs a query in a procedure's transaction. `time` is what its client allows, if that has a limit of its
+/// own.
 pub fn within<T>(
     transaction: &mut Transaction<'_>,
     time: Option<Duration>,

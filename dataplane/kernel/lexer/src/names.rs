@@ -6,7 +6,8 @@ pub const RESERVED: &str = "_orion_";
 /// The start of the names of the empty views whose comments define types, functions and the like.
 pub const DEFINITION: &str = "_orion_sql/";
 
-/// The start of those for functions. Their code runs with the rights of whoever calls it or fires its trigger.
+/// The start of those for functions. Their code runs with the rights of whoever calls it or fires its
+/// trigger.
 pub const ROUTINE: &str = "_orion_sql/routine/";
 
 /// The table of the change feed.
@@ -20,8 +21,8 @@ pub const WRITE_LOCK: &str = "orion_write_lock";
 
 /// The tables of procedures, schedules, webhooks, locks and sagas.
 ///
-/// The change feed leaves them out, or a webhook would report its own progress for ever. Their rows make the server
-/// act, so a token needs all rights on data to change them. A build without that wing guards them too.
+/// The change feed leaves them out, or a webhook would report its own progress for ever. Their rows make the
+/// server act, so a token needs all rights on data to change them. A build without that wing guards them too.
 const OF_ACTIONS: [&str; 5] = [
     "_orion_actions",
     "_orion_locks",
@@ -30,7 +31,8 @@ const OF_ACTIONS: [&str; 5] = [
     "_orion_sagas",
 ];
 
-/// The tables of Redis's keys, of buckets and of the graph. They hold users' data, so tools show them like any other.
+/// The tables of Redis's keys, of buckets and of the graph. They hold users' data, so tools show them like
+/// any other.
 const OF_KEYS: [&str; 18] = [
     "cypher_indexes",
     "cypher_labels",
@@ -55,7 +57,8 @@ const OF_KEYS: [&str; 18] = [
 /// The tables whose rows are the schema that Cypher, CQL or AQL has defined.
 pub const CATALOGS: [&str; 3] = ["cypher_indexes", "cql__tables", "aql__objects"];
 
-/// The catalog in which CQL or AQL would define a table, and the condition for its row. `?` is the table's name.
+/// The catalog in which CQL or AQL would define a table, and the condition for its row. `?` is the table's
+/// name.
 pub fn definition_of(table: &str) -> Option<(&'static str, &'static str)> {
     match table.get(..4)? {
         "cql_" => Some(("cql__tables", "'cql_' || name = ? COLLATE NOCASE")),
@@ -85,7 +88,8 @@ pub fn is_of_keys(table: &str) -> bool {
     OF_KEYS.iter().any(|name| name.eq_ignore_ascii_case(table))
 }
 
-/// Whether a table belongs to SQLite or to the server. [`is_internal!`](crate::is_internal) asks the same in SQL.
+/// Whether a table belongs to SQLite or to the server. [`is_internal!`](crate::is_internal) asks the same in
+/// SQL.
 pub fn is_internal(table: &str) -> bool {
     table.starts_with("sqlite_") || table.starts_with(RESERVED)
 }

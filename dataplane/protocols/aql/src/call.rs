@@ -1,6 +1,7 @@
 //! A [`Call`] takes a request to the node that has its database, and a [`Reply`] comes back.
 //!
-//! Nodes of different releases call each other, so both are formats. Each is a line of JSON, and then its body.
+//! Nodes of different releases call each other, so both are formats. Each is a line of JSON, and then its
+//! body.
 
 use crate::api::{self, Needs};
 use crate::error::{BAD_REQUEST, fail};

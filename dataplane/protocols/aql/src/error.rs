@@ -1,5 +1,5 @@
-//! Errors with ArangoDB's numbers. Drivers send a request again after the status 503, so only an error that has
-//! certainly changed nothing gets that.
+//! Errors with ArangoDB's numbers. Drivers send a request again after the status 503, so only an error that
+//! has certainly changed nothing gets that.
 
 use crate::call::Reply;
 use orion_api::{Code, Kind as Class, hrana};

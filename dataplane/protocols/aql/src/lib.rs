@@ -1,8 +1,8 @@
 //! ArangoDB's HTTP API and its language AQL, for Orion's databases.
 //!
-//! The `front` reads a request, and sends it as a `call` to the node that has its database. There the `api` answers
-//! it in one transaction, on the collections and graphs of the `store`. A `query` is compiled to the operators of
-//! `orion-graph`. What is left of its result waits among the `cursors` of the database's leader.
+//! The `front` reads a request, and sends it as a `call` to the node that has its database. There the `api`
+//! answers it in one transaction, on the collections and graphs of the `store`. A `query` is compiled to the
+//! operators of `orion-graph`. What is left of its result waits among the `cursors` of the database's leader.
 
 mod api;
 mod call;

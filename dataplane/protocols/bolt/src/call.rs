@@ -1,8 +1,8 @@
 //! A [`Call`] takes a query to the node that has its database, and an [`Answer`] comes back.
 //!
-//! Nodes of different releases call each other, so both are formats. A call is a list of its settings, and then
-//! the text and the parameters of a query as the client sent them. An answer is the `RECORD` messages, then the
-//! values of a [`Summary`], and last the length of those values in four bytes.
+//! Nodes of different releases call each other, so both are formats. A call is a list of its settings, and
+//! then the text and the parameters of a query as the client sent them. An answer is the `RECORD` messages,
+//! then the values of a [`Summary`], and last the length of those values in four bytes.
 
 use crate::Server;
 use crate::error::{Failure, INVALID};

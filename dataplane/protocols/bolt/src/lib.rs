@@ -1,8 +1,9 @@
 //! Neo4j's protocol Bolt for Orion's databases.
 //!
-//! A `connection` agrees on a `version`, cuts its input into messages (`frames`) and reads their `packstream`. It
-//! sends each query as a `call` to the node that has the database. There the `query` runs as a procedure, and
-//! writes its records as the client will read them. The connection hands those out as the client pulls.
+//! A `connection` agrees on a `version`, cuts its input into messages (`frames`) and reads their
+//! `packstream`. It sends each query as a `call` to the node that has the database. There the `query` runs as
+//! a procedure, and writes its records as the client will read them. The connection hands those out as the
+//! client pulls.
 
 mod call;
 mod connection;

@@ -5,7 +5,8 @@ use orion_listener::Socket;
 
 const MAGIC: [u8; 4] = [0x60, 0x60, 0xb0, 0x17];
 
-/// The newest comes first. Later versions add only what Orion has no use for, and all drivers still offer these.
+/// The newest comes first. Later versions add only what Orion has no use for, and all drivers still offer
+/// these.
 const VERSIONS: [(u8, u8); 6] = [(5, 4), (5, 3), (5, 2), (5, 1), (5, 0), (4, 4)];
 
 const NOT_HTTP: &[u8] = b"HTTP/1.1 400 Bad Request\r\nconnection: close\r\n\r\nThis port speaks Bolt, and neither HTTP nor WebSocket.\n";

@@ -1,5 +1,5 @@
-//! Errors with the codes of the protocol. Drivers send a request again after `OVERLOADED` and `UNAVAILABLE`, so only
-//! an error that has certainly changed nothing gets those.
+//! Errors with the codes of the protocol. Drivers send a request again after `OVERLOADED` and `UNAVAILABLE`,
+//! so only an error that has certainly changed nothing gets those.
 
 use crate::wire::Put;
 use orion_api::{Code, Kind as Class, hrana};

@@ -1,7 +1,8 @@
 //! A [`Job`] is one request with its statements. [`Work`] takes jobs to the node that has their keyspace.
 //!
-//! Nodes of different releases call each other, so the bodies are formats. That of [`RUN`] is the keyspace, and then
-//! the jobs as [`Work::encode`] writes them. Its answer has the opcode and the body of each job's reply.
+//! Nodes of different releases call each other, so the bodies are formats. That of [`RUN`] is the keyspace,
+//! and then the jobs as [`Work::encode`] writes them. Its answer has the opcode and the body of each job's
+//! reply.
 
 use crate::error::{PROTOCOL, error, invalid};
 use crate::front::Prepared;

@@ -1,8 +1,9 @@
 //! Cassandra's native protocol and its language CQL, for Orion's databases. A keyspace is a database.
 //!
-//! The `front` reads frames, parses their statements (`syntax`), and answers for the system tables. It sends all
-//! other statements as `job`s to the node that has their database. There `statements` runs them on the `row`s of a
-//! `table`, which the `store` keeps in an ordinary table. A value is the bytes that the protocol has for its `types`.
+//! The `front` reads frames, parses their statements (`syntax`), and answers for the system tables. It sends
+//! all other statements as `job`s to the node that has their database. There `statements` runs them on the
+//! `row`s of a `table`, which the `store` keeps in an ordinary table. A value is the bytes that the protocol
+//! has for its `types`.
 
 mod error;
 mod front;

@@ -1,7 +1,8 @@
 //! A [`Row`] with its cells, and the key by which rows are stored and ordered.
 //!
-//! A key is the partition's token, its escaped partition key, and a byte that is 0 for the row of static columns.
-//! For other rows that byte is 1, and the sort keys of the clustering columns follow. This is a stored format.
+//! A key is the partition's token, its escaped partition key, and a byte that is 0 for the row of static
+//! columns. For other rows that byte is 1, and the sort keys of the clustering columns follow. This is a
+//! stored format.
 
 use crate::error::invalid;
 use crate::table::{Column, Table};
@@ -23,7 +24,8 @@ impl Life {
 /// The value of a frozen column, or one element of a collection.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Cell {
-    /// Its place among its column's cells: the sort key of a set's element or a map's key, or a list's position.
+    /// Its place among its column's cells: the sort key of a set's element or a map's key, or a list's
+    /// position.
     pub path: Vec<u8>,
     /// A map's key.
     pub key: Option<Vec<u8>>,
@@ -159,7 +161,8 @@ pub(crate) fn partition_of(key: &[u8]) -> &[u8] {
 }
 
 impl Row {
-    /// A row without values. With only a partition key, it is the row of the static columns if the table has such.
+    /// A row without values. With only a partition key, it is the row of the static columns if the table has
+    /// such.
     pub fn new<B: AsRef<[u8]>>(table: &Table, keys: &[B]) -> Result<Row> {
         let partition = table.partition_keys();
         let mut key = partition_prefix(&keys[..partition])?;

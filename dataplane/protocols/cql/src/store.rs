@@ -1,8 +1,10 @@
-//! Keeps definitions in `cql__tables`, and the rows of each table in an ordinary table. This is a stored format.
+//! Keeps definitions in `cql__tables`, and the rows of each table in an ordinary table. This is a stored
+//! format.
 //!
-//! That table has a column for each of CQL's, and four more. `_key` is the row's [key](crate::row), and `_expires` the
-//! second in which its first cell expires. The marker and each cell were written at `_written` and never expire,
-//! unless the JSON in `_cells` lists the lives of their column. The marker's name there is empty.
+//! That table has a column for each of CQL's, and four more. `_key` is the row's [key](crate::row), and
+//! `_expires` the second in which its first cell expires. The marker and each cell were written at `_written`
+//! and never expire, unless the JSON in `_cells` lists the lives of their column. The marker's name there is
+//! empty.
 
 use crate::error::invalid;
 use crate::row::{Life, Row};

@@ -18,14 +18,14 @@ const OWN_COLUMNS: [&str; 4] = ["_key", "_written", "_expires", "_cells"];
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Table {
     pub name: String,
-    /// In the order of `SELECT *`: the partition key, the clustering columns, and then the static and the regular
-    /// columns. The last two are each sorted by name.
+    /// In the order of `SELECT *`: the partition key, the clustering columns, and then the static and the
+    /// regular columns. The last two are each sorted by name.
     pub columns: Vec<Column>,
     pub indexes: Vec<Index>,
     pub default_ttl: u32,
     pub comment: String,
-    /// The columns that were dropped. They can come back only with their type, because a client may have prepared
-    /// a statement for it.
+    /// The columns that were dropped. They can come back only with their type, because a client may have
+    /// prepared a statement for it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dropped: Vec<Column>,
 }

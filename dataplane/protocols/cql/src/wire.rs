@@ -115,7 +115,8 @@ impl Metadata {
         }
     }
 
-    /// The metadata is sent even if the client has it, because a table can change after a statement is prepared.
+    /// The metadata is sent even if the client has it, because a table can change after a statement is
+    /// prepared.
     pub fn rows(&self, count: usize, values: &[u8], paging_state: Option<&[u8]>) -> Vec<u8> {
         let mut body = Vec::with_capacity(128 + values.len());
         body.int(2);

@@ -1,9 +1,10 @@
-//! Writes and reads through the PostgreSQL, MySQL, Redis, Bolt, CQL, AQL and gRPC ports, and pulls as Turso Sync does.
+//! Writes and reads through the PostgreSQL, MySQL, Redis, Bolt, CQL, AQL and gRPC ports, and pulls as Turso
+//! Sync does.
 //!
-//! A write first adds an entry to a stream, a path to the graph, a row of CQL and a document. It adds a row to a table
-//! of MySQL's dialect, which gRPC then changes.
-//! One transaction in PostgreSQL's dialect then adds the row to the ledger and to a table of its own. So in
-//! every state of a database, those two tables have the same rows, and the others have at least these.
+//! A write first adds an entry to a stream, a path to the graph, a row of CQL and a document. It adds a row
+//! to a table of MySQL's dialect, which gRPC then changes. One transaction in PostgreSQL's dialect then adds
+//! the row to the ledger and to a table of its own. So in every state of a database, those two tables have
+//! the same rows, and the others have at least these.
 
 use super::model::Database;
 use super::server::Server;

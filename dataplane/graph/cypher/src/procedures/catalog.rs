@@ -31,7 +31,8 @@ pub(super) const CONSTRAINT_COLUMNS: &[&str] = &[
     "options",
 ];
 
-/// The procedure behind `SHOW INDEXES` or `SHOW CONSTRAINTS`, its columns, and how many are shown without `YIELD`.
+/// The procedure behind `SHOW INDEXES` or `SHOW CONSTRAINTS`, its columns, and how many are shown without
+/// `YIELD`.
 pub(crate) fn shown(is_of_indexes: bool) -> (&'static str, &'static [&'static str], usize) {
     let (name, columns) = if is_of_indexes {
         ("#indexes", INDEX_COLUMNS)

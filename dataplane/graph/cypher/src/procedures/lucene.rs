@@ -1,4 +1,5 @@
-//! Translates a query of Lucene to one of FTS5. Wildcards and fuzzy terms become the terms that the index has.
+//! Translates a query of Lucene to one of FTS5. Wildcards and fuzzy terms become the terms that the index
+//! has.
 
 use crate::parser::unsupported;
 use orion_api::Value as Cell;

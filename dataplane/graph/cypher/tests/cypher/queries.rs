@@ -8,7 +8,8 @@ use std::time::Duration;
 const PEOPLE: &str = "CREATE (a:Person {name: 'Ada', age: 36})-[:KNOWS {km: 1}]->(b:Person {name: 'Bob', age: 7.0}),
     (b)-[:KNOWS {km: 1}]->(c:Person:Admin {name: 'Cy'}), (a)-[:KNOWS {km: 5}]->(c), (c)-[:OWNS]->(:Dog {name: 'Rex'})";
 
-/// Runs each query in turn. The expected text has its rows with `;` between them, or `!` and the kind of its error.
+/// Runs each query in turn. The expected text has its rows with `;` between them, or `!` and the kind of its
+/// error.
 fn check(script: &[(&str, &str)]) {
     with_stack(|| {
         let mut database = Database::new();

@@ -1,4 +1,5 @@
-//! Runs the scenarios of the openCypher TCK, from the folder `tck` of its repository. `ORION_TCK` names that folder.
+//! Runs the scenarios of the openCypher TCK, from the folder `tck` of its repository. `ORION_TCK` names that
+//! folder.
 
 use crate::database::{Database, with_stack};
 use orion_cypher::{Signature, Type};

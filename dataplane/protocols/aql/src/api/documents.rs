@@ -41,7 +41,8 @@ impl<'a> Operation<'a> {
         matches!(&*self.call.method, "GET" | "HEAD") || self.call.flag("onlyget")
     }
 
-    /// ArangoDB says 202 for a write that is not on its disk yet. Clients expect that, although Orion's always is.
+    /// ArangoDB says 202 for a write that is not on its disk yet. Clients expect that, although Orion's
+    /// always is.
     pub fn status(&self) -> u16 {
         match &*self.call.method {
             _ if self.is_read() => 200,

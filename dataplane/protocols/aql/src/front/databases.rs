@@ -1,4 +1,5 @@
-//! Who sends a request, and the requests about databases. Those become calls of the admin API with the client's token.
+//! Who sends a request, and the requests about databases. Those become calls of the admin API with the
+//! client's token.
 
 use crate::Server;
 use crate::api::unknown;

@@ -156,7 +156,8 @@ impl Compiler<'_, '_> {
         compiled
     }
 
-    /// Also returns the slot of the result. Within a loop, `outer` has the variables that outlast a `COLLECT`.
+    /// Also returns the slot of the result. Within a loop, `outer` has the variables that outlast a
+    /// `COLLECT`.
     fn clauses(
         &mut self,
         clauses: &[Clause],

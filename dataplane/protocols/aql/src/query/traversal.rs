@@ -291,8 +291,8 @@ impl Walker {
         Ok(flow)
     }
 
-    /// Shows each path to `visit`, or each that ends at the target. That says whether to go on from there, or `None`
-    /// to stop.
+    /// Shows each path to `visit`, or each that ends at the target. That says whether to go on from there, or
+    /// `None` to stop.
     fn walk(
         &self,
         start: Name,

@@ -1,4 +1,5 @@
-//! Reads and writes the documents of a collection. Each write is one statement, so a failed one changes nothing.
+//! Reads and writes the documents of a collection. Each write is one statement, so a failed one changes
+//! nothing.
 
 use super::{Collection, Filter, tick};
 use crate::error::{

@@ -151,7 +151,8 @@ impl Collection {
         self.save(context)
     }
 
-    /// The condition and the arguments with which an index serves the filters, and a rank that is lowest for the best.
+    /// The condition and the arguments with which an index serves the filters, and a rank that is lowest for
+    /// the best.
     fn seek(&self, index: &Index, filters: &[Filter]) -> Option<(usize, String, Vec<Cell>)> {
         let (mut condition, mut args, mut equalities) = (String::new(), Vec::new(), 0);
         for field in &index.fields {

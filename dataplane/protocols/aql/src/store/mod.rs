@@ -93,7 +93,8 @@ impl Object for Collection {
     }
 }
 
-/// Returns a number that is greater than all that this process has returned, and about the time in microseconds.
+/// Returns a number that is greater than all that this process has returned, and about the time in
+/// microseconds.
 pub(crate) fn tick(context: &Context<'_>) -> i64 {
     use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
     static LAST: AtomicI64 = AtomicI64::new(0);

@@ -1,4 +1,5 @@
-//! `HELLO`, `LOGON` and `ROUTE`. The password is a token, and the user name is the database of queries that name none.
+//! `HELLO`, `LOGON` and `ROUTE`. The password is a token, and the user name is the database of queries that
+//! name none.
 
 use super::{Connection, entry};
 use crate::error::{FORBIDDEN, Failure, INVALID, NO_DATABASE, UNAUTHORIZED};

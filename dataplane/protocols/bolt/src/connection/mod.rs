@@ -1,4 +1,5 @@
-//! A client's [`Connection`]: it reads messages, answers them in order, and ignores all after a failure until `RESET`.
+//! A client's [`Connection`]: it reads messages, answers them in order, and ignores all after a failure until
+//! `RESET`.
 
 mod login;
 mod transaction;

@@ -15,8 +15,8 @@ const TRUE: u8 = 0xc3;
 const INTEGER: u8 = 0xc8;
 const STRUCTURE: u8 = 0xb0;
 
-/// A type with a length. The first marker has a length below 16 in its low bits, and the second one is followed
-/// by a length of 8 bits. The next two are followed by 16 and 32 bits.
+/// A type with a length. The first marker has a length below 16 in its low bits, and the second one is
+/// followed by a length of 8 bits. The next two are followed by 16 and 32 bits.
 type Sized = (Option<u8>, u8);
 
 const BYTES: Sized = (None, 0xcc);

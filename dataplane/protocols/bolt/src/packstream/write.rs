@@ -184,7 +184,8 @@ impl Writer {
         Ok(())
     }
 
-    /// Each node is there once. The last field has the place of each step's relationship, and that of its node.
+    /// Each node is there once. The last field has the place of each step's relationship, and that of its
+    /// node.
     fn path(&mut self, path: &Path, context: &mut Context<'_>) -> Result<()> {
         let (mut nodes, mut places) = (Vec::new(), HashMap::new());
         for node in path.nodes() {

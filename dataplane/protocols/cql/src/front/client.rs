@@ -1,4 +1,5 @@
-//! A [`Client`] has logged in. Each of its requests carries its token to the keyspace that the request is for.
+//! A [`Client`] has logged in. Each of its requests carries its token to the keyspace that the request is
+//! for.
 
 use super::{Request, describe, system};
 use crate::Server;

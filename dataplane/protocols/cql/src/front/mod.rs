@@ -35,7 +35,8 @@ const REGISTER: u8 = 0x0b;
 const AUTH_RESPONSE: u8 = 0x0f;
 const AUTH_SUCCESS: u8 = 0x10;
 
-/// LIMIT: the requests that run at once, and the size of the writes that wait. Further ones stay in the socket.
+/// LIMIT: the requests that run at once, and the size of the writes that wait. Further ones stay in the
+/// socket.
 const RUNNING_MAX: usize = 64;
 const WAITING_BYTES_MAX: usize = 256 << 10;
 

@@ -1,4 +1,5 @@
-//! The system tables that drivers read. They tell of one node, so a driver stays with the address that it was given.
+//! The system tables that drivers read. They tell of one node, so a driver stays with the address that it was
+//! given.
 
 use super::client::{Client, Keyspace};
 use crate::error::invalid;

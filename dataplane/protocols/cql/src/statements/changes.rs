@@ -1,6 +1,6 @@
-//! Applies the mutations of a batch. As in Cassandra, they all happen at one moment: a deletion wins over a value,
-//! the greater of two values wins, and a list's positions are those from before the batch.
-//! In a batch with conditions, the deletions of partitions and of ranges come before all else.
+//! Applies the mutations of a batch. As in Cassandra, they all happen at one moment: a deletion wins over a
+//! value, the greater of two values wins, and a list's positions are those from before the batch. In a batch
+//! with conditions, the deletions of partitions and of ranges come before all else.
 
 use super::conditions;
 use super::write::Mutation;

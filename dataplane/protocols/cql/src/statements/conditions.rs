@@ -102,8 +102,8 @@ pub(super) fn decide(
     }) {
         return invalid("Batch with conditions cannot span multiple partitions or tables");
     }
-    // Cassandra reads the tested columns, the regular ones if a row is written, and the static ones if a statement with
-    // a condition names one.
+    // Cassandra reads the tested columns, the regular ones if a row is written, and the static ones if a
+    // statement with a condition names one.
     let has_statics = mutations
         .iter()
         .any(|mutation| mutation.names_statics && mutation.check.is_some());

@@ -1,5 +1,5 @@
-//! Runs statements in a transaction. Each is checked and planned anew with its values, so a prepared statement
-//! follows the changes of its table.
+//! Runs statements in a transaction. Each is checked and planned anew with its values, so a prepared
+//! statement follows the changes of its table.
 
 mod changes;
 mod conditions;
@@ -25,7 +25,8 @@ use write::Mutation;
 
 /// Returns the body of the job's result.
 ///
-/// INVARIANT: unless the job defines a table or an index, it has changed nothing after an error with a number.
+/// INVARIANT: unless the job defines a table or an index, it has changed nothing after an error with a
+/// number.
 pub(crate) fn run(job: &Job, keyspace: &str, context: &mut Context<'_>) -> Result<Vec<u8>> {
     let (mut mutations, mut kind, mut positions) = (Vec::new(), job.batch, 0);
     for (parsed, values) in &job.parts {

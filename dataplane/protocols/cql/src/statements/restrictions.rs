@@ -218,8 +218,8 @@ impl<'a> Restrictions<'a> {
         Ok(all)
     }
 
-    /// The ranges of keys that have all matching rows, in the order of a result. They are exact for a prefix of
-    /// the clustering columns without a range of tuples.
+    /// The ranges of keys that have all matching rows, in the order of a result. They are exact for a prefix
+    /// of the clustering columns without a range of tuples.
     pub fn ranges(&self) -> Result<Vec<Range<Vec<u8>>>> {
         let (partition_keys, end) = (self.table.partition_keys(), self.end_of_equalities(0));
         if end < partition_keys {

@@ -221,7 +221,8 @@ impl<'a> Selection<'a> {
         Ok(())
     }
 
-    /// Appends the values of a result's row, and tells `charge` of their bytes. `row` is the first of its group.
+    /// Appends the values of a result's row, and tells `charge` of their bytes. `row` is the first of its
+    /// group.
     pub fn put(
         &self,
         row: Option<&Row>,

@@ -22,7 +22,8 @@ type Ranges = Vec<Range<Vec<u8>>>;
 
 pub(super) struct Mutation {
     pub layout: Arc<Layout>,
-    /// The primary keys of its rows. They are partition keys if it changes only static columns, or deletes ranges.
+    /// The primary keys of its rows. They are partition keys if it changes only static columns, or deletes
+    /// ranges.
     pub keys: Vec<Keys>,
     /// Each with its column.
     pub changes: Vec<(usize, Change)>,

@@ -26,7 +26,8 @@ pub(crate) enum Statement {
     Select(Box<Select>),
     Write(Box<Write>),
     Batch(BatchKind, Vec<Write>),
-    /// The name is a table's, or that of the index to drop. The flag stands for `IF EXISTS` or `IF NOT EXISTS`.
+    /// The name is a table's, or that of the index to drop. The flag stands for `IF EXISTS` or `IF NOT
+    /// EXISTS`.
     Define(String, Definition, bool),
     /// `CREATE`, `ALTER` or `DROP` for the statement's keyspace, and the same flag.
     Keyspace(&'static str, bool),

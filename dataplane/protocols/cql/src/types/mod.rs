@@ -1,4 +1,5 @@
-//! The [`Type`]s of CQL. A value is the bytes that the protocol has for it. Most types also have an empty value.
+//! The [`Type`]s of CQL. A value is the bytes that the protocol has for it. Most types also have an empty
+//! value.
 
 mod json;
 mod numbers;

@@ -87,7 +87,8 @@ impl Type {
     }
 }
 
-/// The first half of MurmurHash3. Cassandra takes the bytes after the last block as signed, which libraries do not.
+/// The first half of MurmurHash3. Cassandra takes the bytes after the last block as signed, which libraries
+/// do not.
 pub(crate) fn token(bytes: &[u8]) -> i64 {
     const C: [u64; 2] = [0x87c3_7b91_1142_53d5, 0x4cf5_ad43_2745_937f];
     let scramble = |word: u64, half: usize| {

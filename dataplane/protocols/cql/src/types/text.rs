@@ -138,8 +138,8 @@ impl Type {
         })
     }
 
-    /// What a table's column holds for a valid value. A value that its readable form would not give back exactly
-    /// is a blob of its bytes.
+    /// What a table's column holds for a valid value. A value that its readable form would not give back
+    /// exactly is a blob of its bytes.
     pub fn cell(&self, value: &[u8]) -> Cell {
         let readable = match self {
             Type::Blob => None,

@@ -1,5 +1,5 @@
-//! The operators and functions. As in ArangoDB, most convert their arguments. The others give null and a warning for
-//! an argument of a wrong type.
+//! The operators and functions. As in ArangoDB, most convert their arguments. The others give null and a
+//! warning for an argument of a wrong type.
 
 mod arrays;
 mod dates;
@@ -23,8 +23,8 @@ const MANY: usize = usize::MAX;
 /// The numbers of arguments that a function takes, and its code.
 type Builtin = (RangeInclusive<usize>, Function);
 
-/// Makes a table of functions. Each has patterns for the arguments that it takes. The compiler's own helpers have
-/// names that start with `#`.
+/// Makes a table of functions. Each has patterns for the arguments that it takes. The compiler's own helpers
+/// have names that start with `#`.
 macro_rules! functions {
     ($context:ident; $($($name:literal)|+ ($counts:expr) { $($pattern:pat $(if $guard:expr)? => $result:expr),+ $(,)? })*) => {
         pub(super) const ALL: &[(&[&str], super::Builtin)] = &[$((&[$($name),+], ($counts, |$context, args| {
