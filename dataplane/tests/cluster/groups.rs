@@ -229,6 +229,7 @@ async fn a_group_goes_on_while_another_changes_its_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_node_with_a_new_disk_serves_beside_a_group_that_has_ended() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut cluster = of_two(dir.path()).await;

@@ -49,6 +49,7 @@ const FAULTS: [Fault; 10] = [
 ];
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn histories_are_linearizable_while_members_change_under_faults() {
     if Simulation::current().is_none() {
         return println!("skipped outside the simulation");

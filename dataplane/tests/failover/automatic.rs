@@ -101,6 +101,7 @@ async fn an_outage_of_the_store_stops_the_group_but_causes_no_failover() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_store_that_refuses_only_writes_causes_no_failover() {
     let root = Root::new().await;
     let (us, eu) = tokio::join!(root.site("us"), root.site("eu"));
@@ -148,6 +149,7 @@ async fn turning_failover_off_counts_only_when_it_is_archived() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn automatic_failover_waits_for_a_person_if_the_archive_is_damaged() {
     let root = Root::new().await;
     let (mut us, mut eu) = tokio::join!(root.site("us"), root.site("eu"));

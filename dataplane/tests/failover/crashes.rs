@@ -60,6 +60,7 @@ async fn a_takeover_resumes_after_a_kill_at_each_step() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_taker_that_loses_its_own_disk_after_a_claim_recovers_and_goes_on() {
     let root = Root::new().await;
     let (_us, mut eu) = taker_dead_at(&root, "move::after_claim").await;

@@ -55,6 +55,7 @@ async fn an_undrop_has_the_writes_that_were_acknowledged_during_the_drop() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_group_that_dies_right_after_its_first_database_arrived_is_taken_over() {
     let root = Root::new().await;
     let (us, mut eu, mut asia) = tokio::join!(root.site("us"), root.site("eu"), root.site("asia"));

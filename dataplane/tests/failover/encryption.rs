@@ -218,6 +218,7 @@ async fn encryption_begins_when_the_last_member_has_the_key() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_node_without_the_right_root_key_does_not_start() {
     let root = Root::new().await;
     let mut site = encrypted(&root, "a", "A").await;

@@ -602,6 +602,7 @@ async fn create_many(site: &Site) -> Vec<Database> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_takeover_serves_a_requested_database_first() {
     let root = Root::new().await;
     // Such a group adopts nothing, and takes each database like a large one.

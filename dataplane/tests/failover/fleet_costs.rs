@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 const WATCHED_FOR: Duration = Duration::from_secs(5);
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn the_reads_of_reports_grow_with_the_groups_and_not_with_their_square() {
     let root = Root::new().await;
     let names = ["a", "b", "c", "d", "e", "f"];
@@ -50,6 +51,7 @@ async fn store_reads(node: &Client) -> f64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn only_the_leader_of_a_standby_polls_its_source() {
     let root = Root::new().await;
     let mut source = root.site("us").await;

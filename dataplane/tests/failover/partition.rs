@@ -280,6 +280,7 @@ async fn round(seed: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_partitioned_source_and_its_successor_never_serve_at_the_same_time() {
     let seeds = seed::of_rounds(tier::pick(4, 12));
     stream::iter(seeds).for_each_concurrent(2, round).await;

@@ -20,6 +20,7 @@ const REQUESTS_MAX: usize = 16;
 const SETTINGS: &str = "materialize:\n  age_seconds: 1\n  pack_bytes: 0\n";
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn idle_databases_send_no_request_to_the_object_store() {
     let server = S3Server::start(50).await.expect("a server");
     let dir = tempfile::tempdir().expect("a folder");

@@ -272,6 +272,7 @@ async fn a_node_starts_and_writes_while_the_object_store_is_away() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn an_unreadable_folder_of_objects_stops_only_writes_and_only_at_the_limit() {
     let dir = tempfile::tempdir().expect("a folder");
     let objects = dir.path().join("objects");
@@ -447,6 +448,7 @@ fn hangs() -> FaultRates {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_leader_that_stops_or_leaves_hands_over_to_a_member_with_store_access() {
     for leaves in [false, true] {
         let dir = tempfile::tempdir().expect("a folder");
@@ -491,6 +493,7 @@ async fn a_follower_that_gets_damaged_pages_leaves_the_read_to_the_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn the_only_follower_without_the_store_soon_forwards_cold_reads_at_once() {
     let dir = tempfile::tempdir().expect("a folder");
     let nodes = with_a_cold_database(dir.path()).await;

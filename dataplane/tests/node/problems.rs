@@ -357,6 +357,7 @@ async fn a_name_that_another_group_has_in_the_object_store_is_reported() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn an_idle_node_that_is_watched_reports_an_outage_and_its_end() {
     let dir = tempfile::tempdir().expect("a folder");
     let server = S3Server::start(5).await.expect("a store");

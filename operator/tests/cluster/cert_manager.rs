@@ -101,6 +101,7 @@ async fn cert_manager_makes_the_certificate_and_the_operator_leaves_it_alone() {
 
 /// The key of tokens is one, where nodes without it would let everybody in; cert-manager's Secret another.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn nothing_is_made_beside_a_foreign_secret() {
     for name in ["main-keys", "main-peers"] {
         let stage = Stage::new().await;

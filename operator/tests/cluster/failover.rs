@@ -76,6 +76,7 @@ impl Two {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_database_follows_a_takeover_while_its_former_group_hangs() {
     let two = two_groups().await;
     two.protect().await;

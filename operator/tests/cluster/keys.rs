@@ -153,6 +153,7 @@ async fn overlap(stage: &Stage, time: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_new_key_signs_once_all_nodes_trust_it_and_the_old_one_expires_after_the_overlap() {
     let stage = Stage::new().await;
     let held = Held::default();

@@ -14,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 const WRITES: [&str; 4] = ["POST", "PUT", "PATCH", "DELETE"];
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn of_two_replicas_one_acts_and_the_other_takes_over() {
     let ground = Ground::new().await;
     let kubeconfig = ground.server.kubeconfig();

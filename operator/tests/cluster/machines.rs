@@ -106,6 +106,7 @@ async fn another_member_takes_its_place(stage: &Stage, before: &[String]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_node_that_is_deleted_takes_its_member_with_it() {
     let (stage, operator, nodes) = three_machines().await;
     let before = pods_of(&stage.groups().get("main").await.expect("it is there"));

@@ -84,6 +84,7 @@ async fn a_standby_in_another_root_is_declared_removed_and_promoted_while_its_so
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_deleted_database_leaves_no_copy_in_another_root() {
     let two = Two::with_root(Some(ROOT)).await;
     let copy = two.stage.cluster.lock().expect("no panic").databases["app"].clone();

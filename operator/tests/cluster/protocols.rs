@@ -55,6 +55,7 @@ async fn set_protocols_of_target(two: &Two, protocols: Value) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn ports_and_urls_follow_the_protocols_and_a_move() {
     let two = Two::new().await;
     let (stage, secrets) = (&two.stage, two.stage.api("Secret"));

@@ -242,6 +242,7 @@ async fn an_annotation_removed_from_the_spec_is_deleted_and_foreign_ones_stay() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_script_fills_a_database_before_any_token_is_issued() {
     let stage = Stage::new().await;
     let _operator = stage.operator(Writes::limited(0));

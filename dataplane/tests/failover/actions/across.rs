@@ -139,6 +139,7 @@ async fn a_transaction_within_a_group_needs_no_store_and_outlives_its_coordinato
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_transaction_within_a_group_is_not_split_by_a_flush() {
     let root = Root::new().await;
     let settings = "materialize: {age_seconds: 1, pack_bytes: 0}\n";

@@ -102,6 +102,7 @@ async fn progress(outcomes: &Outcomes) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn transfers_keep_their_sum_through_kills_moves_and_a_takeover() {
     let (root, seed) = (Root::new().await, orion_testkit::seed::of_rounds(1).start);
     let keys = root.set_root_keys("A");

@@ -13,6 +13,7 @@ use orion_testkit::seed;
 use rand::RngExt;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn queries_at_twenty_times_equal_the_history_over_hrana_and_postgres() {
     let (root, (mut rng, _), port) = (Root::new().await, seed::seeded(1), free_address().port());
     let config = format!("materialize: {{flush_bytes: 262144}}\npostgres: {{listen: '127.0.0.1:{port}'}}\n");

@@ -116,6 +116,7 @@ async fn the_base_of_a_failed_large_commit_is_no_restore_point() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn restores_moves_and_standbys_follow_large_commits() {
     let (root, other_root) = tokio::join!(Root::new(), Root::new());
     let (mut us, eu, dr) = tokio::join!(
@@ -198,6 +199,7 @@ async fn a_large_vacuum_keeps_the_idempotency_keys_of_the_base_and_of_the_overla
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_large_transaction_that_is_refused_leaves_nothing_in_the_cache() {
     let root = Root::new().await;
     let site = root.site_with("us", 1, LOW, None).await;

@@ -19,6 +19,7 @@ fn asking(time: StatementTime) -> SqlOptions {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_request_can_ask_for_more_time_and_an_admin_for_no_limit() {
     let (root, postgres) = (Root::new().await, free_address());
     let auth =

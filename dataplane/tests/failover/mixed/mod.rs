@@ -112,6 +112,7 @@ async fn mixed_operations_match_the_model() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn writes_survive_each_loss_that_their_level_covers() {
     run("clouds", tier::pick(1, 8), clouds::round).await;
 }

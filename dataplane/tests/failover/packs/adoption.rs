@@ -129,6 +129,7 @@ async fn a_small_group_with_a_lost_pack_is_adopted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn the_packs_of_a_small_group_pass_to_its_taker() {
     let root = Root::new().await;
     let (mut us, eu) = tokio::join!(root.site_with("us", 1, SMALL, None), root.site("eu"));

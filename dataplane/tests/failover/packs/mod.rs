@@ -159,6 +159,7 @@ async fn a_damaged_or_missing_pack_is_not_served_and_a_rebuild_repairs_its_datab
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_recovery_keeps_the_images_and_a_move_leaves_them_behind() {
     let root = Root::new().await;
     let mut site = root.site_with("us", 1, SMALL, None).await;

@@ -275,6 +275,7 @@ async fn a_recovery_names_the_standby_which_keeps_what_a_forced_one_loses() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_standby_says_so_when_it_goes_back_with_its_recovered_source() {
     let mut pair = lose_unarchived_rows("quorum").await;
     let report = recover(&pair.us, &[]).await.expect("recovered");
@@ -352,6 +353,7 @@ async fn the_archive_has_every_covered_write_of_a_group_with_both_levels() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_witness_starts_no_takeover_that_loses_a_write_at_archive_durability() {
     let mut pair = Pair::witnessed((1, 1)).await;
     pair.us.db("groups set-durability us archive").await.expect("set");

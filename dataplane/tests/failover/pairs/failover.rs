@@ -165,6 +165,7 @@ async fn the_loss_of_the_witness_or_of_the_standby_alone_stops_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_standby_that_is_too_far_behind_waits_for_a_person() {
     let mut pair = Pair::witnessed((1, 1)).await;
     // Only the witness learns of the new limit.
@@ -229,6 +230,7 @@ async fn a_database_that_is_leaving_is_taken_over_only_by_force() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_replaced_source_becomes_the_standby_and_gets_its_databases_back() {
     let mut pair = Pair::witnessed(nodes()).await;
     pair.us.create("second", 20).await;

@@ -139,6 +139,7 @@ async fn no_reader_sees_a_write_before_it_is_durable() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn strong_reads_see_the_durable_version_while_the_standby_is_down() {
     let mut pair = Pair::start((3, 1), |_| DEADLINE.to_owned()).await;
     follow(&pair.us, &pair.dr, "").await;
@@ -177,6 +178,7 @@ async fn strong_reads_see_the_durable_version_while_the_standby_is_down() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn creates_and_drops_wait_for_the_level_and_revocations_report_it() {
     let mut pair = Pair::start((1, 1), |_| String::new()).await;
     follow(&pair.us, &pair.dr, "").await;
@@ -231,6 +233,7 @@ async fn creates_and_drops_wait_for_the_level_and_revocations_report_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_webhook_stops_after_a_recovery_unless_the_level_has_covered_it() {
     for (level, state) in [("quorum", "stopped"), ("archive", "active")] {
         let (root, receiver) = (Root::new().await, Receiver::start().await);

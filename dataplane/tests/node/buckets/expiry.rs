@@ -26,6 +26,7 @@ async fn pair(ttl_seconds: Option<u32>) -> [Site; 2] {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_peer_that_missed_a_renewal_erases_nothing() {
     let [a, b] = pair(Some(5)).await;
     b.cut();

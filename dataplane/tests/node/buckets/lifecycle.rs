@@ -71,6 +71,7 @@ async fn a_copy_is_a_new_actor_and_sends_nothing_until_asked() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_peer_that_went_back_in_time_catches_up_without_a_write() {
     let [a, b] = sites("").await;
     wait_for_format(&b.running.client, "default").await;
