@@ -79,7 +79,8 @@ pub(crate) fn router(
     registry.register_collector(Box::new(group::Group {
         node: Arc::clone(&node),
     }));
-    registry.register_collector(Box::new(Numbers { node, http }));
+    let runtime = tokio::runtime::Handle::current();
+    registry.register_collector(Box::new(Numbers { node, http, runtime }));
     registry.register_collector(Box::new(transport::Transport {
         connections,
         bodies,
@@ -106,6 +107,7 @@ pub(crate) fn router(
 struct Numbers {
     node: Arc<Node>,
     http: Arc<Http<Arc<Databases>>>,
+    runtime: tokio::runtime::Handle,
 }
 
 impl fmt::Debug for Numbers {
@@ -300,6 +302,12 @@ impl Numbers {
             "orion_databases_open",
             "Databases that are open on this node",
             node.databases.open_count() as u64,
+        )?;
+        gauge(
+            encoder,
+            "orion_tasks",
+            "Background tasks of this node, without those of client connections",
+            self.runtime.metrics().num_alive_tasks() as u64,
         )?;
         gauge(
             encoder,
