@@ -30,7 +30,7 @@ CLIENT_TESTS = $(TEST_BINARY) tests/clients/run
 # tests that tests/stores/run starts with their emulators, and the TCK, which is in no package registry.
 NOT_LONG := sql::tests::speed:: many::a_takeover many::a_group_of_three large::scale::a_cold_scan branches::scale:: pairs::scale:: templates::from_a_create cost_of_statement_statistics fifty_groups_and_5000 heap_limit_in_a_child_process clouds:: the_tck_passes
 
-.PHONY: run tools test-build test compare test-long simulate e2e-short e2e check fix generate docs manifests lint lint-features deny images push package chart bench clean-data
+.PHONY: run tools test-build test compare test-long soak simulate e2e-short e2e check fix generate docs manifests lint lint-text clippy lint-features deny images push package chart bench clean-data
 
 run: ## Build and start a server; data in $(DATA)
 	$(CARGO) run --release --package orion --features $(WINGS) -- server --data-dir $(DATA)
@@ -52,26 +52,91 @@ compare: tools test-build ## The SQL dialects against a real PostgreSQL and a re
 	$(TEST_BINARY) tests/postgres/run --short
 	$(TEST_BINARY) tests/mysql/run --short
 
-test-long: tools lint-features ## Every test with its full number of cases, the store emulators and all e2e scenarios
-	ORION_TEST_LONG=1 $(CARGO_TEST) -- --include-ignored $(addprefix --skip ,$(NOT_LONG))
+# The parts of the long tier. `make long-<part>` runs one.
+LONG_PARTS := features crates node cluster operator failover pairs mixed seeds faults clients limits small-build \
+	dialects applications functions wings stores install upgrade soak e2e
+# $(call long,<pattern of tests/only>,<filters>)
+long = ORION_TEST_LONG=1 $(CARGO_TEST) --no-fail-fast --config "target.'cfg(all())'.runner = ['$(CURDIR)/tests/only', '$(1)']" \
+	-- --include-ignored $(addprefix --skip ,$(NOT_LONG)) $(2)
+
+test-long: ## All parts of the long tier; after a failure or an interruption, it goes on with those that have not passed
+	tests/parts long $(addprefix long-,$(LONG_PARTS))
+
+long-parts:
+	@echo $(LONG_PARTS)
+
+long-features: lint-features
+
+long-crates: tools
+	$(call long,!orion/(node|crash|cluster|failover)|orion-operator/.*)
+
+long-node: tools
+	$(call long,orion/(node|crash))
+
+long-cluster: tools
+	$(call long,orion/cluster,--skip simulated::)
+
+long-operator: tools
+	$(call long,orion-operator/.*)
+	ORION_TEST_KUBERNETES=$(OLDEST_KUBERNETES) $(CARGO_TEST) --test admission
+	tests/gitops/run
+
+long-failover:
+	$(call long,orion/failover,--skip pairs:: --skip packs:: --skip mixed:: --skip simulated::)
+
+long-pairs:
+	$(call long,orion/failover,pairs:: packs::)
+
+long-mixed:
+	$(call long,orion/failover,mixed::)
+
+long-seeds:
+	$(call long,orion/(failover|cluster),simulated_seeds_pass)
+
+long-faults:
+	$(call long,orion/(failover|cluster),simulated:: --skip simulated_seeds_pass)
+
+long-clients: tools test-build
 	$(CLIENT_TESTS)
 	ORION_TEST_LONG=1 $(TEST_BINARY) tests/console/run
-	$(TEST_BINARY) tests/packaging/run
-	ORION_TEST_KUBERNETES=$(OLDEST_KUBERNETES) $(CARGO_TEST) --test admission
-	tests/packaging/cargo-install
-	tests/gitops/run
+	$(TEST_BINARY) tests/openapi/run
+
+long-limits: tools test-build
 	$(TEST_BINARY) tests/limits/run
+
+long-small-build: tools test-build
 	tests/limits/small-build
+
+long-dialects: tools test-build
 	$(TEST_BINARY) tests/postgres/run
 	$(TEST_BINARY) tests/mysql/run
-	$(TEST_BINARY) tests/applications/run
-	$(TEST_BINARY) tests/functions/run
+
+long-applications long-functions: long-%: tools test-build
+	$(TEST_BINARY) tests/$*/run
+
+long-wings: tools test-build
 	$(TEST_BINARY) tests/graph/run
 	$(TEST_BINARY) tests/cql/run
 	$(TEST_BINARY) tests/aql/run
-	$(TEST_BINARY) tests/openapi/run
+
+long-stores: tools
 	tests/stores/run
-	e2e/run
+
+long-install: tools test-build
+	$(TEST_BINARY) tests/packaging/run
+	tests/packaging/cargo-install
+
+long-upgrade: tools test-build
+	$(TEST_BINARY) tests/endurance/run upgrade
+
+long-soak: tools test-build
+	$(TEST_BINARY) tests/endurance/run soak --databases 2000 --minutes 20
+
+long-e2e: e2e
+
+soak: tools ## Three groups of three with 20,000 databases under load for an hour, with a release build
+	$(CARGO) build --release --package orion
+	ORION_BIN=$${CARGO_TARGET_DIR:-$(CURDIR)/target}/release/orion tests/endurance/run soak
 
 simulate: ## Simulate SEED and print its trace, or SEEDS seeds from there on; ROUND names the kinds of round
 	ORION_TEST_LONG=1 ORION_SEED=$(SEED) ORION_ROUNDS=$(SEEDS) ORION_ROUND=$(ROUND) $(if $(filter 1,$(SEEDS)),ORION_TRACE=1) \
@@ -85,9 +150,13 @@ e2e: ## Scenarios on a Kubernetes cluster of three nodes: by kind where Docker r
 
 check: lint deny manifests test compare e2e-short ## What CI runs
 
-lint: tools
+lint: lint-text clippy
+
+lint-text: tools ## The linters that compile no Rust
 	tests/lint
 	$(CARGO) fmt --all --check
+
+clippy:
 	$(CARGO) clippy --workspace --all-targets --features orion/failpoints,orion/all -- -D warnings
 
 lint-features: ## Clippy on the builds without failpoints and without wings
