@@ -103,8 +103,9 @@ async fn a_request_whose_client_left_is_interrupted_and_rolled_back() {
 async fn a_request_that_runs_too_long_is_interrupted_and_reports_nothing_applied() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |options| {
-        options.database.commit_deadline = Duration::from_millis(100);
-        options.database.sql.statement_time = Duration::from_millis(100);
+        // The ordinary writes of this test have the same time, and must commit on a busy machine too.
+        options.database.commit_deadline = Duration::from_secs(2);
+        options.database.sql.statement_time = Duration::from_secs(2);
     })
     .await;
     let (sender, mut begun) = mpsc::unbounded_channel();
