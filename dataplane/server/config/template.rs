@@ -17,7 +17,7 @@ pub fn template() -> String {
     let retry = store::Retry::default();
     format!(
         r#"# Configuration of `orion server`. Every key is optional, and unknown keys are rejected.
-# The values shown are the defaults, except for auth.require_scope.
+# The values shown are the defaults, except for auth.require_scope and postgres.dialect.
 # Keys that are commented out show examples.
 # A size in bytes may have a unit, such as 1GiB or 500MB.
 # Changes need a restart, unless a comment says that the key is reloaded.
@@ -264,8 +264,8 @@ archive:
   # restore needs are kept up to a day longer, or up to an hour longer if this is at most 24.
   retention_hours: {archive_hours}
 
-# Authentication. If none of public_keys, public_key_files and tokens is set, every request is
-# allowed. If one of them is set, even to an empty list, requests need a valid token.
+# Authentication. If none of public_keys, public_key_files, jwks and tokens is set, every request
+# is allowed. If one of them is set, even to an empty list, requests need a valid token.
 # Keys and tokens are reloaded every few seconds.
 auth:
   # The public keys that verify signed tokens, as PEM or base64. `orion token keys` creates a pair.

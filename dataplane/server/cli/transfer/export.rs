@@ -27,9 +27,9 @@ pub(in crate::cli) struct Export {
     /// Iceberg, this is the directory or the prefix of the datasets.
     #[arg(required_unless_present = "all")]
     file: Option<PathBuf>,
-    /// Export every database of the server into this directory, or below this URL. An SQLite file is named
-    /// NAME.db. {date} and
-    /// {time} in it become the date and the time in UTC, such as 2027-01-31 and 093000.
+    /// Export every database of the server or the fleet into this directory, or below this URL. An SQLite
+    /// file is named NAME.db. {date} and {time} in it become the date and the time in UTC, such as 2027-01-31
+    /// and 093000.
     #[arg(long, value_name = "PREFIX", conflicts_with_all = ["name", "file"])]
     all: Option<String>,
     /// With --all: skip the databases whose export exists, so that a repeated command completes the set.

@@ -43,7 +43,7 @@ pub(super) struct Options {
     name_or_folder: Option<OsString>,
     /// The folder of .sql files.
     folder: Option<PathBuf>,
-    /// Migrate every database of the server. This needs an admin token.
+    /// Migrate every database of the server or the fleet. This needs an admin token.
     #[arg(long, conflicts_with = "group")]
     all: bool,
     /// Migrate every database of this group. This needs an admin token.
