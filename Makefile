@@ -135,8 +135,8 @@ long-soak: tools test-build
 long-e2e: e2e
 
 soak: tools ## Three groups of three with 20,000 databases under load for an hour, with a release build
-	$(CARGO) build --release --package orion
-	ORION_BIN=$${CARGO_TARGET_DIR:-$(CURDIR)/target}/release/orion tests/endurance/run soak
+	$(CARGO) build --locked --release --package orion --features all
+	ORION_BIN=$(RELEASE) tests/endurance/run soak
 
 simulate: ## Simulate SEED and print its trace, or SEEDS seeds from there on; ROUND names the kinds of round
 	ORION_TEST_LONG=1 ORION_SEED=$(SEED) ORION_ROUNDS=$(SEEDS) ORION_ROUND=$(ROUND) $(if $(filter 1,$(SEEDS)),ORION_TRACE=1) \
@@ -198,7 +198,34 @@ fix: generate ## Format, generate, and mend what clippy can
 	$(CARGO) fmt --all
 	$(CARGO) clippy --workspace --all-targets --features orion/failpoints,orion/all --fix --allow-dirty --allow-staged
 
-bench: tools ## The table of docs/operate/benchmarks.md, measured anew
-	dataplane/dist
-	$(CARGO) build --release --example s3-server
-	$${CARGO_TARGET_DIR:-target}/dist/orion bench suite --s3-server $${CARGO_TARGET_DIR:-target}/release/examples/s3-server
+RELEASE = $(abspath $(or $(CARGO_TARGET_DIR),target))/release/orion
+
+bench: tools ## All figures of docs/operate/benchmarks.md from one release build; after an interruption, it goes on
+	$(CARGO) build --locked --release --package orion --features all
+	tests/parts bench $(addprefix bench-,suite moves protocols mysql graph cql features transactions searches fleet)
+
+SUITE_PARTS := speed,databases,start,memory,nodes,idle-nodes,new-member,neighbours
+# $(call suite,<options>). The suite goes on after a part that it cannot measure, and only says so.
+suite = $(RELEASE) bench suite --dir /var/tmp --duration 5 --warm-up 1 $(1) 2>&1 | \
+	awk '{ print } /^\| work / { ended = 1 } /not measured/ { failed = 1 } END { exit failed || !ended }'
+
+bench-suite:
+	$(call suite,--only $(SUITE_PARTS))
+
+bench-moves:
+	$(call suite,--only cold --only moves --s3-server tests/functions/memory_bucket.py)
+
+bench-protocols bench-mysql bench-features: bench-%:
+	dataplane/tools/bench/$* $(RELEASE)
+
+bench-graph bench-cql: bench-%:
+	ORION_BIN=$(RELEASE) tests/$*/run --figures
+
+bench-transactions:
+	ORION_BIN=$(RELEASE) tests/functions/run transaction_figures.py -s
+
+bench-searches:
+	ORION_BIN=$(RELEASE) tests/functions/run figures.py -s
+
+bench-fleet:
+	ORION_BIN=$(RELEASE) python3 -B tests/functions/fleet_figures.py group 100000

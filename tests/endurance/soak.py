@@ -5,8 +5,10 @@ group is never killed, so that a restart hides no leak.
 """
 
 import argparse
+import asyncio
 import collections
 import concurrent.futures
+import contextlib
 import http.client
 import itertools
 import os
@@ -14,6 +16,7 @@ import pathlib
 import random
 import re
 import statistics
+import tempfile
 import threading
 import time
 from collections.abc import Callable
@@ -21,7 +24,9 @@ from collections.abc import Callable
 import doors
 import members
 import servers
+import websocket
 from members import Member
+from memory_bucket import Bucket
 
 GROUPS, HOT, CLIENTS, PAUSE, SAMPLES = ["a", "b", "c"], 200, 8, 0.1, 40
 # Each cycle of a node is so short that a run sees many.
@@ -34,21 +39,26 @@ SETTINGS = {
 }
 # How much the mean of the last quarter of the run may exceed that of the third.
 GROWTH_MAX = 1.15
-FAILURES = doors.Refused, OSError, http.client.HTTPException, AssertionError
+FAILURES = doors.Refused, OSError, http.client.HTTPException, websocket.WebSocketException, AssertionError
 
 
-def files(folder: pathlib.Path) -> list[tuple[str, int]]:
-    """The path and the size on disk of each file. The servers delete some meanwhile."""
-    found = []
-    for path in (os.path.join(parent, name) for parent, _, names in os.walk(folder) for name in names):
-        try:
-            found.append((os.path.relpath(path, folder), os.stat(path).st_blocks * 512))
-        except FileNotFoundError:
-            continue
-    return found
+def bytes_on_disk(folder: pathlib.Path) -> int:
+    total = 0
+    for path in folder.rglob("*"):
+        # The server deletes files meanwhile.
+        with contextlib.suppress(FileNotFoundError):
+            total += path.stat().st_blocks * 512
+    return total
 
 
-def sample(nodes: list[Member]) -> collections.Counter[str]:
+def serve(bucket: Bucket, credentials: str) -> dict:
+    """Starts the bucket on a thread of its own, and returns the configuration of the store."""
+    loop = asyncio.new_event_loop()
+    threading.Thread(target=loop.run_forever, daemon=True).start()
+    return asyncio.run_coroutine_threadsafe(bucket.start(credentials), loop).result()
+
+
+def sample(nodes: list[Member], bucket: Bucket) -> collections.Counter[str]:
     totals: collections.Counter[str] = collections.Counter()
     for node in nodes:
         process = pathlib.Path(f"/proc/{node.process.pid}")
@@ -57,8 +67,8 @@ def sample(nodes: list[Member]) -> collections.Counter[str]:
         totals["threads"] += int(status["Threads"])
         totals["file descriptors"] += len(os.listdir(process / "fd"))
         totals["tasks"] += int(node.total("orion_tasks"))
-        totals["disk in MiB"] += sum(size for _, size in files(node.home / "data")) >> 20
-    totals.update(f"objects in {path.split('/')[0]}" for path, _ in files(nodes[0].folder / "objects"))
+        totals["disk in MiB"] += bytes_on_disk(node.home / "data") >> 20
+    totals.update(f"objects in {key.split('/')[0]}" for key in list(bucket.objects))
     return totals
 
 
@@ -127,7 +137,7 @@ class Soak:
                 self.counts[f"failed {work.__name__}"] += 1
                 self.counts[f"  {work.__name__}: {re.sub(r'[0-9a-f-]*[0-9][0-9a-f-]*', '#', str(error))[:160]}"] += 1
 
-    def run(self, seconds: float) -> list[collections.Counter[str]]:
+    def run(self, seconds: float, bucket: Bucket) -> list[collections.Counter[str]]:
         loads = [(self.write, PAUSE), (self.read, PAUSE)] * (CLIENTS // 2)
         loads += [(self.move, 5), (self.branch, 5), (self.kill, 40)]
         samples = []
@@ -136,7 +146,7 @@ class Soak:
             try:
                 for _ in range(SAMPLES):
                     time.sleep(seconds / SAMPLES)
-                    samples.append(sample([group[0] for group in self.groups]))
+                    samples.append(sample([group[0] for group in self.groups], bucket))
                     print(dict(samples[-1]))
             finally:
                 self.stop.set()
@@ -149,7 +159,12 @@ class Soak:
 
 
 def main(databases: int, minutes: float) -> None:
-    with members.groups(GROUPS, **SETTINGS) as groups, concurrent.futures.ThreadPoolExecutor(16) as pool:
+    bucket = Bucket()
+    with (
+        tempfile.TemporaryDirectory() as credentials,
+        members.groups(GROUPS, object_store=serve(bucket, credentials), **SETTINGS) as groups,
+        concurrent.futures.ThreadPoolExecutor(16) as pool,
+    ):
         soak = Soak(groups, databases)
         for node, *_ in groups:
             servers.eventually(
@@ -157,7 +172,7 @@ def main(databases: int, minutes: float) -> None:
             )
             node.script(f"template-{node.group}", "CREATE TABLE ledger (n INTEGER PRIMARY KEY)")
         list(pool.map(soak.create, soak.names))
-        samples = soak.run(60 * minutes)
+        samples = soak.run(60 * minutes, bucket)
         list(pool.map(soak.check, soak.names))
         print("\n".join(f"{what}: {count}" for what, count in sorted(soak.counts.items())))
         for what in sorted(samples[-1]):

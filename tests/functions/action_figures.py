@@ -1,4 +1,4 @@
-"""Prints the figures of "Actions" in docs/operate/benchmarks.md.
+"""Measures live queries, schedules and transactions across groups.
 
 ORION_BIN=$PWD/target/release/orion tests/functions/run action_figures.py -s
 """

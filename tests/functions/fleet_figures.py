@@ -1,4 +1,4 @@
-"""Prints the figures of "Many small databases" in docs/operate/benchmarks.md.
+"""Prints the figures of "Many databases in a group" in docs/operate/benchmarks.md.
 
 ORION_BIN=$PWD/target/release/orion python3 tests/functions/fleet_figures.py group 100000
 ORION_BIN=$PWD/target/release/orion python3 tests/functions/fleet_figures.py fleet 100000

@@ -1,4 +1,8 @@
-"""An S3 bucket in memory that lists a folder quickly among millions of objects. It checks no signature."""
+#!/usr/bin/env python3
+"""An S3 bucket in memory that lists a folder quickly among millions of objects. It checks no signature.
+
+As a program, it is an S3 server for `orion bench suite --s3-server`.
+"""
 
 import asyncio
 import collections
@@ -6,6 +10,8 @@ import email.utils
 import itertools
 import pathlib
 import re
+import sys
+import tempfile
 import time
 import urllib.parse
 
@@ -30,6 +36,7 @@ def error(status, code):
 class Bucket:
     def __init__(self):
         self.objects, self.children = {}, collections.defaultdict(set)
+        self.uploads = collections.defaultdict(dict)
         self.tags, self.delay, self.server = itertools.count(), 0, None
 
     async def start(self, credentials):
@@ -64,6 +71,8 @@ class Bucket:
             keys = re.findall("<Key>(.*?)</Key>", body.decode())
             deleted = "".join(f"<Deleted><Key>{self.delete(it)}</Key></Deleted>" for it in keys)
             return 200, {}, f"<DeleteResult>{deleted}</DeleteResult>".encode()
+        if "uploads" in query or "uploadId" in query:
+            return self.upload(method, key, query, body)
         if query:
             return error(501, "NotImplemented")
         if method == "DELETE":
@@ -85,6 +94,20 @@ class Bucket:
         part = range(len(content))[slice(int(first), int(last or len(content)) + 1) if first else slice(-int(last), None)]
         fields["content-range"] = f"bytes {part.start}-{part.stop - 1}/{len(content)}"
         return 206, fields, content[part.start : part.stop]
+
+    def upload(self, method, key, query, body):
+        """A step of an upload in parts."""
+        number = query.get("uploadId") or str(next(self.tags))
+        if "uploads" in query:
+            return 200, {}, f"<InitiateMultipartUploadResult><UploadId>{number}</UploadId></InitiateMultipartUploadResult>".encode()
+        if method == "PUT":
+            self.uploads[number][int(query["partNumber"])] = body
+            return 200, {"etag": f'"{next(self.tags)}"'}, b""
+        parts = self.uploads.pop(number, {})
+        if method == "DELETE":
+            return 204, {}, b""
+        tag = self.put(key, b"".join(part for _, part in sorted(parts.items())))
+        return 200, {}, f"<CompleteMultipartUploadResult><ETag>{tag}</ETag></CompleteMultipartUploadResult>".encode()
 
     def put(self, key, content):
         tag = f'"{next(self.tags)}"'
@@ -114,3 +137,15 @@ class Bucket:
                 content, _, written = self.objects[key]
                 at = time.strftime("%Y-%m-%dT%H:%M:%S.000Z", time.gmtime(written))
                 yield f"<Contents><Key>{key}</Key><Size>{len(content)}</Size><LastModified>{at}</LastModified></Contents>"
+
+
+async def main() -> None:
+    """Serves until the input ends."""
+    with tempfile.TemporaryDirectory() as credentials:
+        store = await Bucket().start(credentials)
+        print(store["endpoint"], "bucket test test", flush=True)
+        await asyncio.to_thread(sys.stdin.read)
+
+
+if __name__ == "__main__":
+    asyncio.run(main())

@@ -201,7 +201,7 @@ async fn automatic_failover_waits_for_a_person_if_the_archive_is_damaged() {
     eu.owns("app", 1).await;
 }
 
-/// Measures a failover for docs/operate/benchmarks.md: ten databases under load, and a source that is killed.
+/// Measures a failover: ten databases under load, and a source that is killed.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn a_failover_of_ten_databases_loses_only_the_last_writes() {

@@ -57,7 +57,7 @@ async fn five_groups_and_500_databases_settle_and_then_nothing_is_asked() {
     );
 }
 
-/// The figures of docs/operate/benchmarks.md: `cargo test --release --workspace --features
+/// Prints what the operator needs at this size: `cargo test --release --workspace --features
 /// orion/failpoints --test cluster -- --ignored --nocapture fifty_groups`.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "takes many minutes"]

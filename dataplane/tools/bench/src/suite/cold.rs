@@ -24,7 +24,7 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 /// Reads of cold databases.
 pub(super) fn measure(suite: &Suite) -> anyhow::Result<Vec<Line>> {
     let program = suite.options.s3_server.as_deref();
-    let program = program.context("--s3-server is required; `make bench` builds one and passes it")?;
+    let program = program.context("--s3-server is required; `make bench` passes one")?;
     let store = ObjectStore::start(program)?;
     let mut server = suite.server_with(&store.config(), &store.keys())?;
     let runtime = runtime()?;
@@ -114,9 +114,10 @@ impl ObjectStore {
         Ok(ObjectStore { process, words })
     }
 
-    /// A server configuration that uses this store and materializes immediately.
+    /// A server configuration that uses this store and materializes immediately. A disk cache would stay warm
+    /// through a restart.
     fn config(&self) -> String {
-        self.section() + "materialize:\n  flush_bytes: 65536\n  age_seconds: 1\n"
+        self.section() + "disk_cache_bytes: 0\nmaterialize:\n  flush_bytes: 65536\n  age_seconds: 1\n"
     }
 
     /// The section `object_store` of a server's configuration.

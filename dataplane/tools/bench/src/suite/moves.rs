@@ -33,9 +33,7 @@ struct Site {
 
 pub(super) fn measure(suite: &Suite) -> anyhow::Result<Vec<Line>> {
     let program = suite.options.s3_server.as_deref();
-    let store = ObjectStore::start(
-        program.context("--s3-server is required; `make bench` builds one and passes it")?,
-    )?;
+    let store = ObjectStore::start(program.context("--s3-server is required; `make bench` passes one")?)?;
     let server = |config: &str| suite.server_with(&(store.section() + config), &store.keys());
     let near = server("more_groups: [second]\n")?;
     let far = server("group: far\ndefault_database: far\n")?;
