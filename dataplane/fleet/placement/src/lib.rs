@@ -60,6 +60,7 @@ use orion_api::admin::{
 use orion_api::client::{Relay, Trust};
 use orion_api::{Code, DatabaseId, DatabaseName, GroupName};
 use orion_core::entry::{self, Endpoint, MoveStep, MoveTerms};
+use orion_core::thread_safe::{apply, thread_safe};
 use orion_engine::database::Databases;
 use orion_engine::node::{Hosted, LifecycleError, Node};
 use orion_group::group::moves::{DATABASE_OBJECTS, MoveRecord, Side, Stage};
@@ -94,6 +95,7 @@ const REFRESHES_AT_ONCE: usize = 4;
 const REASON_BYTES_MAX: usize = 512;
 
 /// Starts, watches and carries out the moves of one node's groups.
+#[apply(thread_safe!)]
 pub struct Placement {
     node: Arc<Node>,
     auth: SharedAuth,

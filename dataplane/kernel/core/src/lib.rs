@@ -29,6 +29,7 @@ pub mod secret;
 pub mod signals;
 pub mod signing_key;
 pub mod tasks;
+pub mod thread_safe;
 pub mod token_bucket;
 pub mod traffic;
 pub mod transfer;

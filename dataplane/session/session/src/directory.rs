@@ -16,6 +16,7 @@ use arc_swap::ArcSwapOption;
 use dashmap::DashMap;
 use orion_api::{Code, DatabaseId, DatabaseName, Epoch, GroupName, Kind, Moment};
 use orion_core::error_chain;
+use orion_core::thread_safe::{apply, thread_safe};
 use orion_core::token_bucket::TokenBucket;
 use orion_engine::database::ForwardTo;
 use orion_group::group::Groups;
@@ -79,6 +80,7 @@ pub enum Need {
 }
 
 /// Finds the databases of the other groups of a fleet.
+#[apply(thread_safe!)]
 pub struct Directory {
     chains: Chains,
     reports: Reports,

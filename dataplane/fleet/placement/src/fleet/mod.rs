@@ -28,6 +28,7 @@ use orion_api::error::ErrorBody;
 use orion_api::{Code, DatabaseName, GroupName};
 use orion_core::clock::now_ms;
 use orion_core::error_chain;
+use orion_core::thread_safe::{apply, thread_safe};
 use orion_engine::node::{Hosted, Node};
 use orion_raft::peer::Redirect;
 use orion_session::directory::{Asker, Directory, Need};
@@ -83,6 +84,7 @@ pub enum DrainTo {
 }
 
 /// One node's view of its fleet.
+#[apply(thread_safe!)]
 pub struct Fleet {
     /// Finds the databases of other groups.
     pub directory: Arc<Directory>,

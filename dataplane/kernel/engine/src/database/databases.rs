@@ -17,6 +17,7 @@ use futures::future::try_join_all;
 use orion_api::admin::Successor;
 use orion_api::{Code, DatabaseId, Epoch};
 use orion_core::durable;
+use orion_core::thread_safe::{apply, thread_safe};
 use orion_group::group::{self, Group, Groups};
 use orion_sqlite::vfs::Table;
 use orion_sqlite::vfs::TempSpace;
@@ -28,6 +29,7 @@ use tokio_util::task::TaskTracker;
 
 /// Finds databases by name and keeps those that are in use.
 #[derive(Debug)]
+#[apply(thread_safe!)]
 pub struct Databases {
     groups: Arc<Groups>,
     threads: Arc<SqlThreads>,

@@ -13,6 +13,7 @@ use orion_api::admin::{CreateGroup, GroupPlacement, Role};
 use orion_api::{DatabaseId, DatabaseName, GroupName, NodeId, Version};
 use orion_core::background_io::Urgent;
 use orion_core::clock::Clock;
+use orion_core::thread_safe::{apply, thread_safe};
 use orion_group::archive::{self, Archiver};
 use orion_group::group::{self, ChangeLock, Group, Groups};
 use orion_group::materialize::{self, Scheduler};
@@ -34,6 +35,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 /// A group of this node.
+#[apply(thread_safe!)]
 pub struct Hosted {
     /// This node's replica of the group.
     pub group: Arc<Group>,

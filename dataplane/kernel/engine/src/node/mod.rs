@@ -42,6 +42,7 @@ use futures::stream::BoxStream;
 use futures::{StreamExt, future, stream};
 use hosted::Shared;
 use orion_api::{GroupName, NodeId};
+use orion_core::thread_safe::{apply, thread_safe};
 use orion_group::group::{Group, Groups};
 use orion_raft::log::{self, Disk};
 use orion_raft::peer::{self, Peers};
@@ -69,6 +70,7 @@ pub use lifecycle::{FileImport, ImportError, NewDatabase};
 pub use options::{Cluster, Options};
 
 /// A running node.
+#[apply(thread_safe!)]
 pub struct Node {
     /// The group that its configuration names `group`.
     pub home: Arc<Hosted>,

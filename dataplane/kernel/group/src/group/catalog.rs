@@ -10,6 +10,7 @@ use foldhash::fast::RandomState;
 use orion_api::admin::{Durability, Timings};
 use orion_api::{DatabaseId, DatabaseName};
 use orion_core::secret::Secret;
+use orion_core::thread_safe::{apply, thread_safe};
 use orion_storage::overlay::Snapshot;
 use parking_lot::{Mutex, RwLock};
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -24,6 +25,7 @@ const VERSION_INDEX_MAX: u64 = 500_000;
 
 /// All databases of the group, tombstones included.
 #[derive(Debug, Default)]
+#[apply(thread_safe!)]
 pub struct Catalog {
     databases: RwLock<HashMap<DatabaseId, Arc<Database>, RandomState>>,
     /// The entries of `databases` that hold their names. Every request reads this, so it is sharded.

@@ -9,6 +9,7 @@ use orion_api::admin::Controls;
 use orion_api::{DatabaseId, DatabaseName, Epoch, Version};
 use orion_core::entry::{self, LastState, Limits, Policy, TokenKeys, Usage};
 use orion_core::secret::Secret;
+use orion_core::thread_safe::{apply, thread_safe};
 use orion_storage::overlay::Snapshot;
 use parking_lot::{Mutex, RwLock};
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
@@ -49,6 +50,7 @@ pub enum State {
 
 /// One database of the group.
 #[derive(Debug)]
+#[apply(thread_safe!)]
 pub struct Database {
     /// The permanent id. A later database of the same name has another.
     pub id: DatabaseId,

@@ -10,11 +10,13 @@ use arc_swap::ArcSwap;
 use futures::stream::FuturesUnordered;
 use futures::{StreamExt, future};
 use orion_api::{DatabaseId, GroupName};
+use orion_core::thread_safe::{apply, thread_safe};
 use parking_lot::Mutex;
 use std::sync::Arc;
 
 /// The node's groups. They are added at startup or when a group is created, and stay until the node stops.
 #[derive(Debug, Default)]
+#[apply(thread_safe!)]
 pub struct Groups {
     all: ArcSwap<Vec<Arc<Group>>>,
     adding: Mutex<()>,

@@ -15,6 +15,7 @@ use orion_api::{DatabaseId, GroupName, LogIndex, NodeId, Version};
 use orion_core::clock::Clock;
 use orion_core::contention;
 use orion_core::entry::{Kind, MoveStep, Proposal};
+use orion_core::thread_safe::{apply, thread_safe};
 use orion_raft::log::{GroupLog, LocalLog};
 use orion_raft::peer::{Member, Network, Peers, Retired};
 use orion_raft::raft::{
@@ -90,6 +91,7 @@ pub struct Start<L = GroupLog> {
 }
 
 /// A running group.
+#[apply(thread_safe!)]
 pub struct Group {
     /// The name of the group.
     pub name: GroupName,

@@ -51,6 +51,7 @@ pub use tls::{Tls, TlsError};
 
 use futures::future::OptionFuture;
 use orion_api::{GroupName, NodeId};
+use orion_core::thread_safe::{apply, thread_safe};
 use parking_lot::RwLock;
 use stalls::Stalls;
 use std::collections::BTreeMap;
@@ -88,6 +89,7 @@ impl Threads {
 }
 
 /// This node's end of the peer protocol: its registered groups and its connections.
+#[apply(thread_safe!)]
 pub struct Peers {
     own: Hello,
     members: RwLock<BTreeMap<String, Arc<dyn Member>>>,

@@ -15,6 +15,7 @@ use orion_api::{DatabaseId, Epoch};
 use orion_core::checked_clock::CheckedClock;
 use orion_core::entry::Record;
 use orion_core::page::PageNo;
+use orion_core::thread_safe::{apply, thread_safe};
 use parking_lot::Mutex;
 use slatedb::db_cache::DbCache;
 use slatedb::db_cache::moka::{MokaCache, MokaCacheOptions};
@@ -99,6 +100,7 @@ impl Default for Options {
 #[derive(Clone)]
 pub struct Bases(pub(super) Arc<Inner>);
 
+#[apply(thread_safe!)]
 pub(super) struct Inner {
     pub(super) store: Store,
     pub(super) keys: Keys,

@@ -11,6 +11,7 @@ use object_store::path::Path;
 use orion_api::{DatabaseId, Version};
 use orion_core::entry::Record;
 use orion_core::page::PageNo;
+use orion_core::thread_safe::{apply, thread_safe};
 use slatedb::config::{DbReaderOptions, ScanOptions};
 use slatedb::{DbReader, DbReaderMode, PathResolver};
 use std::ops::{Bound, RangeBounds, RangeInclusive};
@@ -22,6 +23,7 @@ use tokio::sync::OnceCell;
 const RECORDS_AT_ONCE: usize = 16;
 
 #[derive(Clone)]
+#[apply(thread_safe!)]
 pub(super) struct Reader {
     slate: Arc<DbReader>,
     objects: Arc<Opening>,

@@ -22,6 +22,7 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use orion_api::{DatabaseId, Epoch, Version};
 use orion_core::page::{Image, PageNo};
+use orion_core::thread_safe::{apply, thread_safe};
 use slatedb::config::{
     CheckpointOptions, CheckpointScope, CloseOptions, CompressionCodec, ScanOptions, Settings, SstBlockSize,
 };
@@ -59,6 +60,7 @@ const READS_AT_ONCE: usize = 64;
 pub(super) const BLOCK_SIZE: SstBlockSize = SstBlockSize::Block16Kib;
 
 /// The one writer of a base, until another is opened.
+#[apply(thread_safe!)]
 pub struct Writer {
     slate: Db,
     objects: Arc<Sealed>,

@@ -18,6 +18,7 @@ use orion_core::backend::{ReadError, View};
 use orion_core::encryption::Key;
 use orion_core::entry::NewBase;
 use orion_core::page::{self, Extent, Image, PageNo};
+use orion_core::thread_safe::{apply, thread_safe};
 use orion_core::{durable, error_chain};
 use std::sync::Arc;
 use std::thread::ThreadId;
@@ -36,6 +37,7 @@ const DISCARD_AFTER: Duration = Duration::from_millis(20);
 const RECORDS_AT_ONCE: usize = 256;
 
 /// What reading a page needs besides the snapshot; one for the node.
+#[apply(thread_safe!)]
 pub struct Pages {
     /// The node's cache of page images.
     pub cache: PageCache,

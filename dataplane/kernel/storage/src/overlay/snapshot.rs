@@ -10,6 +10,7 @@ use imbl::OrdMap;
 use orion_api::{DatabaseId, Epoch, Version};
 use orion_core::entry::{CommitBody, Record};
 use orion_core::page::{Chain, Extent, Image, PageNo, PageSize};
+use orion_core::thread_safe::{apply, thread_safe};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -32,6 +33,7 @@ pub struct StoredRecord {
 
 /// An immutable version of a database. Cloning shares the pages.
 #[derive(Clone, Debug)]
+#[apply(thread_safe!)]
 pub struct Snapshot {
     /// The database.
     pub database: DatabaseId,

@@ -34,6 +34,7 @@ use orion_api::hrana::ReadPolicy;
 use orion_api::{Code, DatabaseId, Version};
 use orion_core::entry::TokenKeys;
 use orion_core::secret::Secret;
+use orion_core::thread_safe::{apply, thread_safe};
 use orion_group::group::{self, Group, Groups, State};
 use orion_sqlite::sql::Allowance;
 use orion_sqlite::vfs::Table;
@@ -54,6 +55,7 @@ pub use watchers::ReadSet;
 pub(super) use write::deadline_passed;
 
 /// A database that is in use: its queue, its readers, its streams.
+#[apply(thread_safe!)]
 pub struct Database {
     pub(super) entry: Arc<group::Database>,
     pub(super) group: Arc<Group>,
