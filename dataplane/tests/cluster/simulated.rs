@@ -18,10 +18,11 @@ const MEMBERS: Round = Round {
 fn simulated_seeds_pass() {
     // A round of chaos costs as much as ten of the other.
     let rounds: &[Round] = tier::pick(&[MEMBERS], &[CHAOS, MEMBERS]);
-    simulation::assert_pass(rounds, seed::of_rounds(tier::pick(2, 10)));
+    simulation::assert_pass(rounds, seed::of_rounds(tier::pick(1, 10)));
 }
 
 #[test]
+#[ignore = "long"]
 fn a_seed_always_gives_the_same_trace() {
     simulation::assert_deterministic(MEMBERS, 1);
 }

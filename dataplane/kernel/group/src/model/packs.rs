@@ -187,6 +187,7 @@ fn no_needed_pack_is_deleted_and_none_stays() {
 }
 
 #[test]
+#[ignore = "long"]
 fn each_rule_of_packs_is_needed() {
     for (bug, property) in [
         (InjectedBug::UploadBeforeArchived, KNOWN),

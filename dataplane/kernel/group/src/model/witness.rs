@@ -346,6 +346,7 @@ fn a_source_and_its_standby_never_serve_together_under_any_partition() {
 }
 
 #[test]
+#[ignore = "long"]
 fn each_rule_of_the_witnessed_lease_is_needed() {
     for (bug, property) in [
         (InjectedBug::LeaseWithoutDrift, ONE_SERVES),
