@@ -54,13 +54,13 @@ pub(crate) struct Job {
     pub keyspace: Option<String>,
 }
 
-fn values(reader: &mut Reader<'_>, has_names: bool) -> Result<Bytes> {
+fn values(reader: &mut Reader<'_>, has_names: bool, types: &[u8]) -> Result<Bytes> {
     let all = reader.0;
     for _ in 0..reader.short()? {
         has_names.then(|| reader.string()).transpose()?;
         reader.bytes()?;
     }
-    Ok([&[has_names.into()], &all[..all.len() - reader.0.len()]]
+    Ok([&[has_names.into()], &all[..all.len() - reader.0.len()], types]
         .concat()
         .into())
 }
@@ -75,17 +75,18 @@ impl Job {
             },
             &mut Reader(body),
         );
+        let mut types = Bytes::new();
         if opcode == BATCH {
             job.read_batch(reader, prepared)?;
         } else {
-            job.add(opcode == EXECUTE, reader, prepared)?;
+            types = job.add(opcode == EXECUTE, reader, prepared)?;
         }
         if job.is_prepared {
             return Ok(job);
         }
         let [_, _, flags] = reader.array()?;
         if flags & VALUES != 0 && opcode != BATCH {
-            job.parts[0].1 = values(reader, flags & NAMES != 0)?;
+            job.parts[0].1 = values(reader, flags & NAMES != 0, &types)?;
         }
         if flags & PAGE_SIZE != 0 {
             job.page.size = reader.int()?.max(0) as usize;
@@ -100,12 +101,13 @@ impl Job {
         Ok(job)
     }
 
-    fn add(&mut self, is_by_id: bool, reader: &mut Reader<'_>, prepared: &Prepared) -> Result<usize> {
-        let (parsed, keyspace) = match is_by_id {
+    /// Adds a statement without values. Returns the types of its variables, if it was prepared.
+    fn add(&mut self, is_by_id: bool, reader: &mut Reader<'_>, prepared: &Prepared) -> Result<Bytes> {
+        let (parsed, keyspace, types) = match is_by_id {
             true => prepared.get(reader.short_bytes()?)?,
             false => {
                 let parsed = Arc::new(parse(reader.long_string()?)?);
-                (Arc::clone(&parsed), parsed.keyspace.clone())
+                (Arc::clone(&parsed), parsed.keyspace.clone(), Bytes::new())
             }
         };
         if !self.parts.is_empty() && keyspace != self.keyspace {
@@ -113,10 +115,9 @@ impl Job {
                 "Orion does not support a batch whose statements do not name their keyspace alike",
             );
         }
-        let length = parsed.text.len();
         self.keyspace = keyspace;
         self.parts.push((parsed, Bytes::new()));
-        Ok(length)
+        Ok(types)
     }
 
     fn read_batch(&mut self, reader: &mut Reader<'_>, prepared: &Prepared) -> Result<()> {
@@ -127,13 +128,15 @@ impl Job {
                 .ok_or_else(|| error(PROTOCOL, "Invalid BATCH message type"))?,
         );
         for index in 0..reader.short()? {
-            text_bytes += self.add(reader.array()? == [1], reader, prepared)?;
+            let types = self.add(reader.array()? == [1], reader, prepared)?;
+            let (parsed, own) = &mut self.parts[usize::from(index)];
+            text_bytes += parsed.text.len() + types.len();
             if text_bytes > BATCH_TEXT_BYTES_MAX {
                 return invalid(format!(
                     "Batch too large: its statements may have at most {BATCH_TEXT_BYTES_MAX} bytes of text"
                 ));
             }
-            self.parts[usize::from(index)].1 = values(reader, false)?;
+            *own = values(reader, false, &types)?;
         }
         Ok(())
     }

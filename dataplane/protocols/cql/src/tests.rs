@@ -4,7 +4,7 @@ use crate::front::Prepared;
 use crate::job::{Job, Work};
 use crate::syntax::parse;
 use crate::types::{Type, to_json, token};
-use crate::wire::{Put, QUERY, Reader};
+use crate::wire::{BATCH, EXECUTE, PREPARE, Put, QUERY, Reader};
 use bytes::Bytes;
 use orion_api::Value as Cell;
 use orion_graph::testing::Database;
@@ -251,4 +251,48 @@ fn a_batch_with_conditions_deletes_first_and_a_column_comes_back_only_as_it_was(
         ("ALTER TABLE t ADD v int", ""),
         ("SELECT * FROM t", ""),
     ]);
+}
+
+#[test]
+fn a_statement_that_was_prepared_for_other_types_is_refused() {
+    let (mut keyspace, prepared) = (Keyspace::new(), Prepared::default());
+    let send = |keyspace: &mut Keyspace, opcode: u8, body: Vec<u8>| -> Result<Vec<u8>> {
+        let job = Job::read(opcode, &body.into(), &prepared)?;
+        let work = Work {
+            keyspace: "k".into(),
+            jobs: [job.clone()].into(),
+        };
+        let (database, now) = (&mut keyspace.database, keyspace.now);
+        let output =
+            database.transact(|host| work.execute(&mut Context::new(host, &Default::default(), now)))?;
+        match opcode {
+            PREPARE => Ok(prepared.add(&job.parts[0].0, None, &output[5..])?[4..22].to_vec()),
+            _ => Ok(output),
+        }
+    };
+    let prepare = |keyspace: &mut Keyspace| {
+        let mut body = Vec::new();
+        body.bytes(Some(b"INSERT INTO t (k, v) VALUES (1, ?)"));
+        send(keyspace, PREPARE, body).expect("an id")
+    };
+    let insert = |keyspace: &mut Keyspace, id: &[u8], value: [u8; 4]| {
+        let values = [b"\0\x01\0\0\0\x04", &value[..]].concat();
+        let alone = [id, b"\0\x01\x01", &values].concat();
+        let in_batch = [b"\0\0\x01\x01", id, &values, b"\0\x01\0"].concat();
+        [(EXECUTE, alone), (BATCH, in_batch)].map(|(opcode, body)| send(keyspace, opcode, body).is_ok())
+    };
+    let recreate = |keyspace: &mut Keyspace, type_: &str| {
+        let create = format!("CREATE TABLE t (k int PRIMARY KEY, v {type_})");
+        keyspace.check(&[("DROP TABLE IF EXISTS t", ""), (&create, "")]);
+    };
+    recreate(&mut keyspace, "int");
+    let of_int = prepare(&mut keyspace);
+    recreate(&mut keyspace, "float");
+    let of_float = prepare(&mut keyspace);
+    assert_eq!(insert(&mut keyspace, &of_float, 1.5f32.to_be_bytes()), [true; 2]);
+    assert_eq!(insert(&mut keyspace, &of_int, 7i32.to_be_bytes()), [false; 2]);
+    keyspace.check(&[("SELECT v FROM t", "1.5")]);
+    recreate(&mut keyspace, "int");
+    assert_eq!(insert(&mut keyspace, &of_int, 7i32.to_be_bytes()), [true; 2]);
+    keyspace.check(&[("SELECT v FROM t", "7")]);
 }

@@ -129,10 +129,14 @@ impl Metadata {
         body
     }
 
-    /// What follows the id in the result of `PREPARE`. No variable is named as a partition key, because a
-    /// driver has only one node to choose.
+    /// The types of the variables for `Prepared::add`, and then what follows the id in the result of
+    /// `PREPARE`. No variable is named as a partition key, because a driver has only one node to choose.
     pub fn prepared(&self, result: Option<&Metadata>) -> Vec<u8> {
-        let mut body = Vec::new();
+        let (mut body, mut types) = (Vec::new(), Vec::new());
+        for (_, type_) in &self.columns {
+            types.bytes(Some(&type_.encoded()));
+        }
+        body.bytes(Some(&types));
         [i32::from(!self.columns.is_empty()), self.columns.len() as i32, 0]
             .into_iter()
             .for_each(|number| body.int(number));

@@ -154,12 +154,8 @@ impl Client {
             replies = self
                 .server
                 .prepared
-                .add(&jobs[0].parts[0].0, jobs[0].keyspace.as_deref())
-                .map(|id| {
-                    let mut body = 4i32.to_be_bytes().to_vec();
-                    body.short_bytes(&id);
-                    vec![(RESULT, [&body, &metadata[..]].concat().into())]
-                });
+                .add(&jobs[0].parts[0].0, jobs[0].keyspace.as_deref(), metadata)
+                .map(|body| vec![(RESULT, body.into())]);
         }
         let replies = replies.unwrap_or_else(|error| vec![(ERROR, error::encode(&error).into()); jobs.len()]);
         done.replies = requests

@@ -41,6 +41,8 @@ pub(crate) struct Binder<'a> {
     /// Each has a name, or none has. While a statement is prepared, each marker has an empty value instead.
     values: Option<Vec<Named<'a>>>,
     variables: BTreeMap<usize, (String, Type)>,
+    /// The types for which the client has encoded its values, if it has prepared the statement.
+    types: Vec<&'a [u8]>,
     pub now: Timestamp,
 }
 
@@ -60,7 +62,8 @@ fn takes(type_: &Type, literal: Literal) -> bool {
 }
 
 impl<'a> Binder<'a> {
-    /// `values` are empty, or a byte that says whether they have names, and then what the client has sent.
+    /// `values` are empty, or a byte that says whether they have names, what the client has sent, and the
+    /// types of a prepared statement.
     pub fn new(parsed: &Parsed, values: &'a Bytes, now: Timestamp) -> Result<Binder<'a>> {
         let (mut reader, mut all) = (Reader(values), Vec::new());
         let has_names = reader.array().is_ok_and(|[flag]| flag == 1);
@@ -82,8 +85,12 @@ impl<'a> Binder<'a> {
             ));
         }
         all.sort_by_key(|(name, _)| *name);
+        let types = Vec::from_iter(std::iter::from_fn(|| {
+            reader.0.first().and_then(|_| reader.bytes().ok()?)
+        }));
         Ok(Binder {
             values: Some(all),
+            types,
             variables: BTreeMap::new(),
             now,
         })
@@ -92,6 +99,7 @@ impl<'a> Binder<'a> {
     pub fn without_values(now: Timestamp) -> Binder<'a> {
         Binder {
             values: None,
+            types: Vec::new(),
             variables: BTreeMap::new(),
             now,
         }
@@ -110,6 +118,17 @@ impl<'a> Binder<'a> {
             self.variables.insert(position, (name.to_owned(), type_.clone()));
             return Ok(Bound::Value(Vec::new()));
         };
+        // INVARIANT: bytes of one type are never read as another. Tested by
+        // `a_statement_that_was_prepared_for_other_types_is_refused`.
+        if self
+            .types
+            .get(position)
+            .is_some_and(|told| *told != type_.encoded())
+        {
+            return invalid(format!(
+                "the type of {name} has changed since the statement was prepared; prepare it again"
+            ));
+        }
         let is_named = values.last().is_some_and(|(name, _)| !name.is_empty());
         let position = if is_named {
             values.binary_search_by_key(&name, |(name, _)| name).ok()

@@ -150,6 +150,12 @@ impl Type {
         self.parts().iter().for_each(|part| part.put(body));
     }
 
+    pub fn encoded(&self) -> Vec<u8> {
+        let mut body = Vec::new();
+        self.put(&mut body);
+        body
+    }
+
     /// The parts of a valid collection or tuple. Those of a map are its keys and values in turn.
     pub fn split<'a>(&'a self, value: &'a [u8]) -> impl Iterator<Item = (&'a Type, Option<&'a [u8]>)> {
         let mut reader = Reader(
