@@ -3,6 +3,7 @@
 import base64
 import collections
 import contextlib
+import itertools
 import json
 import os
 import signal
@@ -20,12 +21,21 @@ DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 Access = collections.namedtuple("Access", "token certificate key")
 
 
+# Outgoing connections take lower ports, so none of them can take one of these before its server starts or restarts.
+# Concurrent processes start at different ports.
+PORTS = map(lambda number: 61_000 + number % 4_000, itertools.count(os.getpid() * 997))
+
+
+def is_free(port):
+    try:
+        socket.create_server(("127.0.0.1", port)).close()
+    except OSError:
+        return False
+    return True
+
+
 def free_ports(count):
-    sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
-    ports = [it.getsockname()[1] for it in sockets]
-    for it in sockets:
-        it.close()
-    return ports
+    return list(itertools.islice(filter(is_free, PORTS), count))
 
 
 def eventually(attempt):
