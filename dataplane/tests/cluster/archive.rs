@@ -119,12 +119,12 @@ fn recover(cluster: &Cluster, more: &[&str], die_at: Option<&str>) -> Option<Val
     Some(serde_json::from_slice(&output.stdout).expect("JSON"))
 }
 
-/// Waits until something of the default database is archived.
-async fn wait_until_archived(cluster: &Cluster) {
+/// Waits until this version of the default database is archived.
+pub async fn wait_until_archived(cluster: &Cluster, version: u64) {
     let until = Instant::now() + TIMEOUT;
     loop {
         let report = recover(cluster, &[], None).expect("a report");
-        if report["databases"][0]["version"].as_u64() > Some(0) {
+        if report["databases"][0]["version"].as_u64() >= Some(version) {
             return;
         }
         assert!(Instant::now() < until, "nothing is archived: {report}");
@@ -188,7 +188,7 @@ async fn a_group_that_lost_all_disks_has_everything_before_the_loss_window() {
                     Rows::begin(&urls).await
                 }
             };
-            wait_until_archived(&cluster).await;
+            wait_until_archived(&cluster, 1).await;
             let stop = CancellationToken::new();
             let enough = rng.random_range(50..400);
             let change_at = enough / 2;
@@ -249,7 +249,7 @@ async fn a_recovery_that_dies_anywhere_is_run_again() {
         of.execute(table, &SqlOptions::default()).await.expect("a table");
     }
     let rows = Rows::begin(&urls).await;
-    wait_until_archived(&cluster).await;
+    wait_until_archived(&cluster, 1).await;
     let stop = CancellationToken::new();
     let kill = async {
         wait_for(&rows, 200).await;
@@ -302,7 +302,7 @@ async fn no_member_of_a_group_that_was_recovered_elsewhere_is_ready() {
     let cluster = Cluster::start(dir.path(), 3).await;
     let urls: Vec<String> = cluster.nodes.iter().map(|node| node.url.clone()).collect();
     Rows::begin(&urls).await;
-    wait_until_archived(&cluster).await;
+    wait_until_archived(&cluster, 1).await;
     recover(&cluster, &["--group-is-lost", "--force"], None);
     // The seal is found with the next object, unless it was before.
     let late = Statement::new("CREATE TABLE late (v)");

@@ -1,5 +1,6 @@
 //! TLS between nodes: unauthenticated peers are rejected, and certificates are rotated while the nodes run.
 
+use crate::archive::wait_until_archived;
 use crate::authority::{self, Authority, Identity};
 use crate::checkers::{Observed, ask, at, integer, surely};
 use crate::environment::Environment;
@@ -136,8 +137,10 @@ async fn only_nodes_with_a_certificate_of_the_authority_are_heard() {
         cluster.nodes[3].client().text("/readyz").await.is_err(),
         "it has no group"
     );
-    // So says a member that comes back with the wrong ones.
+    // So says a member that comes back with the wrong ones, although it is also behind the archive.
     cluster.nodes[2].kill();
+    surely(&[url], "INSERT INTO t DEFAULT VALUES").await;
+    wait_until_archived(&cluster, 3).await;
     configure(&theirs, dir.path(), 2);
     cluster.nodes[2].start();
     cluster.wait_for_problem(2, "TLS handshake with").await;

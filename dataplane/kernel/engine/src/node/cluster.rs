@@ -158,6 +158,9 @@ impl Companion {
             _ if !self.group.is_behind() => settled,
             // This may be why the member does not receive the rest of the log.
             Err(Error::NotYet(answer)) => Err(Error::NotYet(format!("{answer}; {}", group::Error::Behind))),
+            // INVARIANT: a member that lags because of its certificate says so. Tested by
+            // `only_nodes_with_a_certificate_of_the_authority_are_heard`.
+            Err(Error::Peer(peer::Error::Handshake { .. })) => settled,
             _ => Err(group::Error::Behind.into()),
         }
     }
