@@ -43,6 +43,9 @@ class Member(doors.Node):
         self.process.kill()
         self.process.wait()
 
+    def lead(self) -> None:
+        servers.eventually(lambda: self.orion("group", "set-leader", self.group, self.state()["node"]))
+
     def state(self) -> dict:
         return self.json(f"GET /_orion/v1/groups/{self.group}")
 

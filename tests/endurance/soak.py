@@ -1,7 +1,8 @@
 """Three groups of three run a steady mixed load, with kills, moves and branches.
 
 The resources must level off, and each database must have the rows that were acknowledged. The first member of each
-group is never killed, so that a restart hides no leak.
+group is never killed, so that a restart hides no leak. It leads for most of the time from the start, because a leader
+needs more of everything than a follower.
 """
 
 import argparse
@@ -79,7 +80,8 @@ class Soak:
         self.homes = dict(zip(self.names, itertools.cycle(GROUPS)))
         self.tried: dict[str, set[int]] = {name: set() for name in self.names}
         self.acknowledged: dict[str, set[int]] = {name: set() for name in self.names}
-        self.numbers, self.stop = itertools.count(), threading.Event()
+        # The MySQL port, like MySQL, replaces a 0 with the next number.
+        self.numbers, self.stop = itertools.count(1), threading.Event()
         self.counts: collections.Counter[str] = collections.Counter()
         self.faults: list[str] = []
 
@@ -119,7 +121,11 @@ class Soak:
         self.compare(node, branch, name, wanted)
 
     def kill(self) -> None:
-        node = random.choice(random.choice(self.groups)[1:])
+        first, *others = random.choice(self.groups)
+        node = random.choice(others)
+        if random.random() < 0.5:
+            node.lead()
+            time.sleep(random.uniform(1, 5))
         node.kill()
         time.sleep(random.uniform(0, 10))
         node.start()
@@ -127,6 +133,7 @@ class Soak:
             node.wait()
         except FAILURES as error:
             self.faults.append(f"{node.home} is not ready after a kill: {error}")
+        first.lead()
 
     def repeat(self, work: Callable[[], None], pause: float) -> None:
         while not self.stop.wait(pause):
@@ -167,6 +174,7 @@ def main(databases: int, minutes: float) -> None:
     ):
         soak = Soak(groups, databases)
         for node, *_ in groups:
+            node.lead()
             servers.eventually(
                 lambda node=node: node.orion("db", "create", f"template-{node.group}", "--group", node.group)
             )
