@@ -54,7 +54,7 @@ compare: tools test-build ## The SQL dialects against a real PostgreSQL and a re
 
 # The parts of the long tier. `make long-<part>` runs one.
 LONG_PARTS := features crates node cluster operator failover pairs mixed seeds faults clients limits small-build \
-	dialects applications functions wings stores install upgrade soak e2e
+	dialects applications functions wings stores install upgrade soak e2e-clouds e2e-platform e2e-group e2e-upgrade
 # $(call long,<pattern of tests/only>,<filters>)
 long = ORION_TEST_LONG=1 $(CARGO_TEST) --no-fail-fast --config "target.'cfg(all())'.runner = ['$(CURDIR)/tests/only', '$(1)']" \
 	-- --include-ignored $(addprefix --skip ,$(NOT_LONG)) $(2)
@@ -132,7 +132,8 @@ long-upgrade: tools test-build
 long-soak: tools test-build
 	$(TEST_BINARY) tests/endurance/run soak --databases 2000 --minutes 20
 
-long-e2e: e2e
+long-e2e-%:
+	e2e/run --part $*
 
 soak: tools ## Three groups of three with 20,000 databases under load for an hour, with a release build
 	$(CARGO) build --locked --release --package orion --features all

@@ -1,9 +1,10 @@
 //! Runs end-to-end scenarios on a real Kubernetes cluster. They run in order, because later scenarios use
 //! what earlier ones install. `e2e/run` creates the cluster and the images, and starts this program.
 //!
-//! `orion-e2e` runs all scenarios, and `--short` only those in [`SHORT`]. `--until NAME` stops after that
-//! scenario, and `--from NAME` starts with it in a cluster that was kept. The first failure ends the run.
-//! Each line of output gives a scenario's measurements, or the reason why it was skipped.
+//! `orion-e2e` runs all scenarios, `--short` only those in [`SHORT`], and `--part NAME` one of the [`PARTS`].
+//! `--until NAME` stops after that scenario, and `--from NAME` starts with it in a cluster that was kept. The
+//! first failure ends the run. Each line of output gives a scenario's measurements, or the reason why it was
+//! skipped.
 
 mod load;
 mod machines;
@@ -23,7 +24,7 @@ use std::pin::Pin;
 use std::process::ExitCode;
 use std::time::Instant;
 
-const USAGE: &str = "usage: orion-e2e [--short] [--from NAME] [--until NAME]";
+const USAGE: &str = "usage: orion-e2e [--short | --part NAME] [--from NAME] [--until NAME]";
 
 type Running<'a> = Pin<Box<dyn Future<Output = Result<String>> + 'a>>;
 type Scenario = (&'static str, for<'a> fn(&'a Stage) -> Running<'a>);
@@ -101,6 +102,23 @@ const SHORT: &[Scenario] = scenarios![
     install::the_operator_was_refused_nothing,
 ];
 
+/// Each part runs in a new cluster, from the named scenario to the start of the next part.
+const PARTS: [(&str, &str); 4] = [
+    ("clouds", "the_chart_installs"),
+    ("platform", "a_tenant_signs_up_through_the_platform_api"),
+    ("group", "a_group_is_ready_in_time"),
+    (
+        "upgrade",
+        "the_last_release_is_upgraded_and_rolled_back_under_load",
+    ),
+];
+
+/// Each part has these too, except for the last, which installs another release.
+const IN_EACH_PART: &[Scenario] = scenarios![
+    install::the_chart_installs,
+    install::the_operator_was_refused_nothing,
+];
+
 #[tokio::main]
 async fn main() -> Result<ExitCode> {
     let chosen = chosen()?;
@@ -127,24 +145,36 @@ async fn main() -> Result<ExitCode> {
     Ok(code)
 }
 
+fn position(name: &str) -> Result<usize> {
+    let position = SCENARIOS.iter().position(|(known, _)| *known == name);
+    position.with_context(|| format!("there is no scenario {name}"))
+}
+
+fn part(name: &str) -> Result<Vec<Scenario>> {
+    let index = PARTS.iter().position(|(known, _)| *known == name);
+    let index = index.with_context(|| format!("there is no part {name}"))?;
+    let first = position(PARTS[index].1)?;
+    Ok(match PARTS.get(index + 1) {
+        Some((_, next)) => [&SCENARIOS[first..position(next)?], IN_EACH_PART].concat(),
+        None => SCENARIOS[first..].to_vec(),
+    })
+}
+
 /// The scenarios that the arguments name.
 fn chosen() -> Result<Vec<Scenario>> {
-    let position = |name: &str| {
-        let position = SCENARIOS.iter().position(|(known, _)| *known == name);
-        position.with_context(|| format!("there is no scenario {name}"))
-    };
-    let (mut from, mut until, mut tier) = (0, SCENARIOS.len(), SCENARIOS);
+    let (mut from, mut until, mut tier) = (0, SCENARIOS.len(), SCENARIOS.to_vec());
     let mut arguments = std::env::args().skip(1);
     while let Some(option) = arguments.next() {
         let mut name = || arguments.next().context(USAGE);
         match option.as_str() {
-            "--short" => tier = SHORT,
+            "--short" => tier = SHORT.to_vec(),
+            "--part" => tier = part(&name()?)?,
             "--from" => from = position(&name()?)?,
             "--until" => until = position(&name()?)? + 1,
             _ => bail!("no such option: {option}\n{USAGE}"),
         }
     }
-    for (name, _) in tier {
+    for (name, _) in &tier {
         position(name)?;
     }
     let range = SCENARIOS.get(from..until).context("it ends before it begins")?;
