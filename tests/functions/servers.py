@@ -23,7 +23,7 @@ Access = collections.namedtuple("Access", "token certificate key")
 
 # Outgoing connections take lower ports, so none of them can take one of these before its server starts or restarts.
 # Concurrent processes start at different ports.
-PORTS = map(lambda number: 61_000 + number % 4_000, itertools.count(os.getpid() * 997))
+PORTS = itertools.islice(itertools.cycle(range(61_000, 65_000)), os.getpid() * 997 % 4_000, None)
 
 
 def is_free(port):

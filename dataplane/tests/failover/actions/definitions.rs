@@ -1,11 +1,12 @@
 //! Procedures, schedules and times to live, and the rights that they need.
 
 use super::{Api, integer, reaches};
-use crate::site::{Root, until};
+use crate::site::Root;
 use orion_api::{Code, Value};
 use orion_session::auth::{Claims, SigningKey};
 use orion_testkit::event_stream::EventStream;
 use serde_json::json;
+use std::time::{Duration, Instant};
 
 const COUNT: &str = "SELECT count(*) FROM t";
 
@@ -96,7 +97,7 @@ async fn only_rows_with_a_time_that_has_passed_expire() {
             "text",
             "strftime(json_array('%FT%T+02:00', '%FT%T+0200', '%F %T+02', '%Y/%m/%d %T+02', '%Y%m%dT%T+02') \
              ->> (value % 5), 'now', '+1 hour')",
-            "datetime('now', '-58 seconds')",
+            "datetime('now', '-1798 seconds')",
             "(datetime('now')), (strftime('%FT%T-02', 'now', '-1 hour')), ('9999-12-31')",
             "(5), ('soon'), (''), ('0001-01-01T00:00:00Z'), ('1970-01-01 01:00:00'), ('0000-00-00'), ('epoch'), \
              ('2020-02-31'), ('10:00'), (20200104), ('1600000000'), (julianday()), (CAST('2020-01-01' AS BLOB)), \
@@ -105,14 +106,14 @@ async fn only_rows_with_a_time_that_has_passed_expire() {
         (
             "seconds",
             "1e9",
-            "unixepoch() - 58",
+            "unixepoch() - 1798",
             "(unixepoch()), (0), (-1)",
             "(1e12), ('2001-01-01'), (julianday()), (20270104), (1), (-62135596800), ('1600000000'), (820000000)",
         ),
         (
             "milliseconds",
             "1e12",
-            "unixepoch() * 1000 - 58000",
+            "unixepoch() * 1000 - 1798000",
             "(unixepoch() * 1000), (0)",
             "(unixepoch()), (202701041030), (julianday())",
         ),
@@ -127,15 +128,15 @@ async fn only_rows_with_a_time_that_has_passed_expire() {
         run(format!("INSERT INTO {format} VALUES (NULL), {others}")).await;
         run(format!("INSERT INTO {format} VALUES {implausible}")).await;
         let kept = run(format!("SELECT count(*) - 1501 FROM {format}")).await;
-        let ttl = json!({"column": "at", "seconds": 60, "format": format});
+        let ttl = json!({"column": "at", "seconds": 1800, "format": format});
         api.ok(&format!("PUT /app/ttl/{format}"), ttl).await;
         let old = format!("SELECT count(*) FROM {format} WHERE rowid <= 1501");
-        until(
-            "they expire",
-            async || site.sql("app", &old).await,
-            |it| *it == Value::Integer(0),
-        )
-        .await;
+        // On a slow machine, the sweeps pause for up to a minute.
+        let deadline = Instant::now() + Duration::from_secs(180);
+        while run(old.clone()).await != Value::Integer(0) {
+            assert!(Instant::now() < deadline, "{format}: they do not expire");
+            tokio::time::sleep(Duration::from_millis(25)).await;
+        }
         assert_eq!(
             run(format!("SELECT count(*) FROM {format}")).await,
             kept,

@@ -18,7 +18,9 @@ async fn restore(site: &Site, database: &str, at: impl std::fmt::Display) {
 #[tokio::test(flavor = "multi_thread")]
 async fn no_connection_keeps_the_pages_or_the_schema_from_before_a_restore() {
     let root = Root::new().await;
-    let site = root.site_with("us", 3, EAGER, None).await;
+    // The restore must end the open transactions, also where it takes longer than the default timeout.
+    let patient = format!("{EAGER}transactions: {{idle_timeout_ms: 60000}}\n");
+    let site = root.site_with("us", 3, &patient, None).await;
     site.create("app", 2000).await;
     let (before, start) = (site.database("app").await, digest(&site, "app").await);
     let app = site.admin().with_database("app");

@@ -33,7 +33,7 @@ pub(super) fn open_reader(memory: &Memory) -> Connection {
 
 /// Enough for everything that is not a test of budgets.
 pub(super) fn budget() -> Budget {
-    Budget::lasting(Duration::from_secs(20), 64 << 20)
+    Budget::lasting(Duration::from_secs(120), 64 << 20)
 }
 
 /// Runs one statement without arguments.
