@@ -203,7 +203,8 @@ fn an_approximate_index_stays_good_while_its_data_drifts() {
 
 /// A table of 9,000 vectors without clusters, which are the hardest for an index, and of 20 questions.
 fn scattered(metric: &str) -> Connection {
-    let (_, mut connection) = writer();
+    // The index takes about half of the default limit on a slow core, and tests share their cores.
+    let (_, mut connection) = writer_with(|limits| limits.statement_time = Duration::from_secs(120));
     let terms = (1..=48).map(|axis| format!("sin(value * value * {axis}.37 + {axis}) * (1 + value % 3)"));
     let vector = format!("vector32(json_array({}))", Vec::from_iter(terms).join(", "));
     script(
