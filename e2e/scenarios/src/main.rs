@@ -162,7 +162,9 @@ fn part(name: &str) -> Result<Vec<Scenario>> {
 
 /// The scenarios that the arguments name.
 fn chosen() -> Result<Vec<Scenario>> {
-    let (mut from, mut until, mut tier) = (0, SCENARIOS.len(), SCENARIOS.to_vec());
+    let mut from = 0;
+    let mut until = SCENARIOS.len();
+    let mut tier = SCENARIOS.to_vec();
     let mut arguments = std::env::args().skip(1);
     while let Some(option) = arguments.next() {
         let mut name = || arguments.next().context(USAGE);

@@ -132,7 +132,8 @@ impl Metadata {
     /// The types of the variables for `Prepared::add`, and then what follows the id in the result of
     /// `PREPARE`. No variable is named as a partition key, because a driver has only one node to choose.
     pub fn prepared(&self, result: Option<&Metadata>) -> Vec<u8> {
-        let (mut body, mut types) = (Vec::new(), Vec::new());
+        let mut body = Vec::new();
+        let mut types = Vec::new();
         for (_, type_) in &self.columns {
             types.bytes(Some(&type_.encoded()));
         }

@@ -47,7 +47,8 @@ impl Prepared {
                 "a prepared statement may have at most {TEXT_BYTES_MAX} bytes"
             ));
         }
-        let (mut id, mut metadata) = ([0; 16], Reader(metadata));
+        let mut id = [0; 16];
+        let mut metadata = Reader(metadata);
         let types = Bytes::copy_from_slice(metadata.bytes()?.unwrap_or_default());
         blake3::Hasher::new()
             .update(&(types.len() as u64).to_be_bytes())
