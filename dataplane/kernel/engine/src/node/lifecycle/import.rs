@@ -322,13 +322,18 @@ impl Hosted {
     /// Deletes what is left of imports, rebuilds and large commits that no longer run.
     pub async fn sweep_imports(&self) {
         for marker in self.group.catalog.import_markers() {
-            let database = self.group.catalog.maintained(marker.database);
-            // A rebuild and a large commit hold this lock.
-            let is_written = database.is_some_and(|it| it.writing_base.try_lock().is_err());
-            if !is_written && !self.running_imports.lock().contains(&marker.database) {
+            if !self.is_running(&marker) {
                 self.abandon_import(&marker).await;
             }
         }
+    }
+
+    /// Whether this node is writing the marker's base.
+    pub(super) fn is_running(&self, marker: &ImportMarker) -> bool {
+        let database = self.group.catalog.maintained(marker.database);
+        // A rebuild and a large commit hold this lock.
+        let is_written = database.is_some_and(|it| it.writing_base.try_lock().is_err());
+        is_written || self.running_imports.lock().contains(&marker.database)
     }
 
     /// Frees the name and deletes the base, unless the import has created its database. After a failure the

@@ -607,6 +607,25 @@ async fn the_page_version_index_is_bounded_over_all_databases() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_interrupted_import_gives_up_its_name() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = started(options(dir.path())).await;
+    let name = "app".parse().expect("a name");
+    let id = orion_api::DatabaseId::random();
+    node.home.running_imports.lock().insert(id);
+    node.home.group.mark_base(id, &name, None).await.expect("marked");
+    let claim = node.home.chains.claim_name(&name, id, uuid::Uuid::new_v4());
+    claim.await.expect("claimed");
+    let create = || node.create(None, "app", Default::default(), Some(uuid::Uuid::new_v4()));
+    let refused = create().await.expect_err("the import still runs");
+    assert_eq!(refused.code(), orion_api::Code::DatabaseExists);
+    node.home.running_imports.lock().remove(&id);
+    assert_ne!(create().await.expect("created").id, id);
+    assert!(node.home.group.catalog.import_markers().is_empty());
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_create_with_a_key_takes_no_database_of_another_key() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = started(options(dir.path())).await;
