@@ -352,7 +352,7 @@ impl Job {
         // Once there is a plan, it decides what is recovered, and databases may have been taken.
         let next = Incarnation(taking.incarnation.0 + 1);
         if chains.planned(self.source(), next).await?.is_none() {
-            tail.audit().await?;
+            tail.audit_ended().await?;
             self.must_be_whole(tail)?;
         }
         Ok(taking)

@@ -94,7 +94,7 @@ impl<'a> Takeover<'a> {
     ) -> Result<Self, Error> {
         let (old, group) = (taking.incarnation, &recovery.group);
         tail.chain.seal(taking.operation).await?;
-        tail.audit().await?;
+        tail.audit_ended().await?;
         salvage::after_defect(&tail.chain, &mut tail.replayed).await?;
         moves::attach_claimed(&recovery.chains, (group, old), &tail.replayed).await?;
         moves::claim_adopted(&recovery.chains, (group, old), &tail.replayed).await?;
