@@ -166,13 +166,16 @@ impl Stage {
     /// Waits for the end of a move, and checks that exactly one group serves the database then.
     async fn finish(&mut self, operation: &Operation) -> OperationStatus {
         let source = self.client(self.owner);
-        let status = persistently("the move ends", async || {
+        let ended = persistently("the move ends", async || {
             match source.get_operation(&database(), operation.id).await {
-                Ok(now) if now.status != OperationStatus::Running => Ok(now.status),
+                Ok(now) if now.status != OperationStatus::Running => Ok(now),
                 other => Err(other),
             }
         });
-        let status = status.await;
+        let Operation { status, reason, .. } = ended.await;
+        if let Some(reason) = reason {
+            println!("the move says: {reason}");
+        }
         if status == OperationStatus::Completed {
             self.owner = 1 - self.owner;
         }

@@ -104,6 +104,10 @@ async fn attempt(
     }
     // A rebuild has replaced the base since the writer was opened.
     open.take_if(|base| base.writer.epoch() != database.base_epoch());
+    // INVARIANT: a checkpoint that another leader made after the writer was opened does not count as lost.
+    // Tested by `a_writer_from_an_earlier_term_finds_no_damage`.
+    let before = database.published.load().checkpoint.clone();
+    open.take_if(|base| must_have_checkpoint(before.as_deref(), &base.writer).is_err());
     let base = match open {
         Some(base) => base,
         // INVARIANT: the base of a dropped database is never opened, here or in `tidy`. After a purge that
@@ -129,7 +133,10 @@ async fn attempt(
     if database.base_epoch() != base.writer.epoch() {
         return Err(group::Error::NotLeader.into());
     }
-    must_have_checkpoint(&snapshot, &base.writer)?;
+    match must_have_checkpoint(snapshot.checkpoint.as_deref(), &base.writer) {
+        Err(_) if snapshot.checkpoint != before => return Err(group::Error::NotLeader.into()),
+        checked => checked?,
+    }
     group.wait_to_write_base().await?;
     // No record has expired at the time 0.
     let now_ms = group.pages.bases.clock().agreed_ms().unwrap_or(0);
@@ -206,8 +213,7 @@ async fn writer(group: &Group, database: &group::Database) -> Result<Writer, Err
 /// INVARIANT: changes are written only on top of the checkpoint that the log names. If the base has lost it
 /// (an empty bucket, an unmounted file system), the changes would form a new base in which every unchanged
 /// page reads as zeros. Tested by `a_lost_base_is_not_begun_anew`.
-fn must_have_checkpoint(snapshot: &Snapshot, writer: &Writer) -> Result<(), base::Error> {
-    let named = snapshot.checkpoint.as_deref();
+fn must_have_checkpoint(named: Option<&Checkpoint>, writer: &Writer) -> Result<(), base::Error> {
     match named.filter(|named| !writer.checkpoints().contains(named)) {
         None => Ok(()),
         Some(named) => Err(lost(named)),

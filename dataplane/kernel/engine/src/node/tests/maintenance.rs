@@ -130,6 +130,26 @@ async fn a_missing_base_is_not_recreated() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_writer_from_an_earlier_term_finds_no_damage() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = Node::start(options(dir.path())).await.expect("starts");
+    with_table(&node, "app").await;
+    let (group, database) = node.groups.find("app").expect("there");
+    let mut earlier = None;
+    materialize(&group, &database, &mut earlier)
+        .await
+        .expect("stored");
+    insert(&node, "app", 1).await;
+    // This is what another leader does in the meantime.
+    materialize(&group, &database, &mut None).await.expect("stored");
+    insert(&node, "app", 1).await;
+    assert!(earlier.is_some());
+    let stored = materialize(&group, &database, &mut earlier).await;
+    assert_eq!(stored.expect("stored"), database.published.load().version);
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_missing_manifest_is_not_recreated() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = Node::start(options(dir.path())).await.expect("starts");
