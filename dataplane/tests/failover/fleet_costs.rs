@@ -3,7 +3,7 @@
 use crate::fleet::{create, member};
 use crate::site::{Root, Site, name, until};
 use futures::future::join_all;
-use orion_api::admin::{ChangePlacement, Fleet, RaftState, StandbyState};
+use orion_api::admin::{ChangePlacement, Fleet, Group, RaftState, StandbyState};
 use orion_api::client::Client;
 use std::time::{Duration, Instant};
 
@@ -64,6 +64,16 @@ async fn only_the_leader_of_a_standby_polls_its_source() {
             .iter()
             .map(|node| Client::new(&node.url, None).expect("a client")),
     );
+    // Each member loads the archive once, in its own time.
+    for node in &nodes {
+        let is_loaded = |group: &Group| group.following.iter().any(|it| it.state == StandbyState::Fresh);
+        until(
+            "it has loaded the archive",
+            async || node.get_group(&name("eu")).await,
+            is_loaded,
+        )
+        .await;
+    }
     let before = join_all(nodes.iter().map(store_reads)).await;
     tokio::time::sleep(WATCHED_FOR).await;
     let mut leader = None;

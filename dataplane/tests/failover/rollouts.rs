@@ -63,15 +63,22 @@ async fn tenants(site: &Site, numbers: std::ops::Range<usize>) {
         .expect("migrated");
 }
 
+/// The time limit starts anew with each hundred databases.
 async fn reaches(client: &Client, rollout: &str, state: RolloutState) -> Rollout {
     let is_there =
         |it: &Rollout| it.state == state && (it.busy_groups.is_empty() || state == RolloutState::Running);
-    until(
-        state.as_str(),
-        async || client.get_rollout(&name(rollout)).await,
-        is_there,
-    )
-    .await
+    let mut done = 0;
+    loop {
+        let read = async || client.get_rollout(&name(rollout)).await;
+        let now = until(state.as_str(), read, |it| {
+            is_there(it) || it.total.done() >= done + 100
+        })
+        .await;
+        if is_there(&now) {
+            return now;
+        }
+        done = now.total.done();
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
