@@ -39,8 +39,9 @@ use std::panic::AssertUnwindSafe;
 use std::time::Instant;
 use world::World;
 
-/// A round mostly waits, so several run side by side.
-const ROUNDS_AT_ONCE: usize = 3;
+/// Rounds run side by side only if each gets so many cores. A restore has a low priority, and would not end in
+/// time on cores that other rounds saturate.
+const CORES_OF_ROUND: usize = 2;
 
 /// Texts that are written over Hrana, PostgreSQL and Redis, and in large transactions.
 const MARKERS: [&str; 4] = [HRANA_MARKER, POSTGRES_MARKER, REDIS_MARKER, LARGE_MARKER];
@@ -101,7 +102,9 @@ async fn run(kind: &str, rounds: u64, round: impl AsyncFn(u64)) {
         Some(format!("ORION_SEED={seed}: {why}"))
     };
     let rounds = stream::iter(seed::of_rounds(rounds)).map(failure_of);
-    let failures = rounds.buffer_unordered(ROUNDS_AT_ONCE).filter_map(async |it| it);
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    let at_once = (cores / CORES_OF_ROUND).max(1);
+    let failures = rounds.buffer_unordered(at_once).filter_map(async |it| it);
     let failures: Vec<String> = failures.collect().await;
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
