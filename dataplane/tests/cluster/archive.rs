@@ -245,7 +245,8 @@ async fn a_recovery_that_dies_anywhere_is_run_again() {
     let of_manifest = manifests::until_ready(&at(&urls[0]), "two").await;
     for name in ["one", "two"] {
         let of = Client::new(&format!("{}/{name}/", urls[0]), None).expect("a client");
-        let table = Statement::new("CREATE TABLE t AS SELECT 1");
+        // This is too large for a pack, whose databases a recovery neither clones nor writes.
+        let table = Statement::new("CREATE TABLE t AS SELECT zeroblob(1100000)");
         of.execute(table, &SqlOptions::default()).await.expect("a table");
     }
     let rows = Rows::begin(&urls).await;

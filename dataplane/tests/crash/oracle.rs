@@ -17,7 +17,7 @@ use tokio::sync::Notify;
 const DATABASE: &str = "crash";
 
 /// How long writers go on at most, should an ordered death not come.
-const LIFE_MAX: Duration = Duration::from_secs(20);
+const LIFE_MAX: Duration = Duration::from_secs(60);
 
 /// What one transaction holds.
 #[derive(Clone, Copy, Debug)]

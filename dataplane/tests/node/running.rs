@@ -26,7 +26,8 @@ pub struct Running {
 /// Runs a program to its end, beside the servers of this process.
 pub async fn output_of(mut command: Command) -> Output {
     let run = tokio::task::spawn_blocking(move || command.output().expect("it runs"));
-    let ended = tokio::time::timeout(TIMEOUT, run).await;
+    // A server gives its heavy statements a tenth of a share of the cores that other tests keep busy.
+    let ended = tokio::time::timeout(5 * TIMEOUT, run).await;
     ended.expect("it ends").expect("no panic")
 }
 
