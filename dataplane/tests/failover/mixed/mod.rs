@@ -39,8 +39,8 @@ use std::panic::AssertUnwindSafe;
 use std::time::Instant;
 use world::World;
 
-/// Rounds run side by side only if each gets so many cores. A restore has a low priority, and would not end in
-/// time on cores that other rounds saturate.
+/// Rounds run side by side only if each gets so many cores. A restore has a low priority, and would not end
+/// in time on cores that other rounds saturate.
 const CORES_OF_ROUND: usize = 2;
 
 /// Texts that are written over Hrana, PostgreSQL and Redis, and in large transactions.

@@ -3,8 +3,8 @@
 //! The next object has a known name, so following costs one read per poll. That read misses objects after a
 //! gap, and those that overlap a snapshot. The more expensive [`Tail::audit`] finds them with listings.
 //!
-//! INVARIANT: a tail keeps up with a source that writes an object in less time than the tail reads one. Tested
-//! by `a_tail_keeps_up_with_a_source_that_writes_faster_than_it_reads`.
+//! INVARIANT: a tail keeps up with a source that writes an object in less time than the tail reads one.
+//! Tested by `a_tail_keeps_up_with_a_source_that_writes_faster_than_it_reads`.
 
 use super::chain::{self, Chain};
 use super::object::{ArchiveId, Entries, Object};
@@ -65,7 +65,7 @@ impl Tail {
         incarnation
     }
 
-    /// Replays the objects that continue the replayed entries. It may leave out those that are written meanwhile.
+    /// Replays the objects that continue the replayed entries. It may omit those written meanwhile.
     pub async fn advance(&mut self) -> Result<(), Error> {
         while !self.read_one_by_one().await? && !self.read_listed().await? {}
         Ok(())
@@ -92,8 +92,8 @@ impl Tail {
         Ok(false)
     }
 
-    /// Returns whether the listing had objects, and all of them continued the entries. A seal, a gap and damage
-    /// are left to [`Tail::read_one_by_one`].
+    /// Returns whether the listing had objects, and all of them continued the entries. A seal, a gap and
+    /// damage are left to [`Tail::read_one_by_one`].
     async fn read_listed(&mut self) -> Result<bool, Error> {
         let chain = &self.chain.clone();
         let before = self.replayed.next;
@@ -202,7 +202,7 @@ mod tests {
         (tail.expect("loaded"), chain)
     }
 
-    /// Makes each read of the tail take 50 ms, and hides the objects whose paths have `unlisted` from listings.
+    /// Makes each read take 50 ms, and hides the objects whose paths have `unlisted` from listings.
     fn slow_down(tail: &mut Tail, unlisted: Option<String>) {
         let slow = ThrottleConfig {
             wait_get_per_call: Duration::from_millis(50),

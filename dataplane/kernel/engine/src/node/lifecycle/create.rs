@@ -91,8 +91,8 @@ impl Hosted {
             self.finish_drop(&dropped).await?;
             created = self.chains.create(&name, &first).await?;
         }
-        // INVARIANT: an import that ended with its leader does not keep its name until the next sweep. Tested by
-        // `an_interrupted_import_gives_up_its_name`.
+        // INVARIANT: an import that ended with its leader does not keep its name until the next sweep.
+        // Tested by `an_interrupted_import_gives_up_its_name`.
         if let NameClaim::Taken(holder) = created.name
             && let Some(marker) = self.group.catalog.import_marker(holder)
             && marker.rebuilds.is_none()
