@@ -51,6 +51,22 @@ async fn followers_take_commands_and_keep_them_when_the_leader_dies() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_read_that_was_forwarded_to_a_dying_leader_is_repeated() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (mut cluster, [leader, _, other], ports) = Cluster::start_with_port(dir.path(), "redis").await;
+    let mut redis = Redis::connect(ports[1]).await;
+    redis.check("SET k v; GET k", "+OK; v").await;
+    // No leader can be elected. The follower waits a second for a read index, and then forwards the read.
+    cluster.nodes[other].freeze();
+    cluster.nodes[leader].freeze();
+    redis.send("GET k").await;
+    tokio::time::sleep(Duration::from_millis(1300)).await;
+    cluster.nodes[other].wake();
+    cluster.nodes[leader].kill();
+    assert_eq!(redis.replies(1).await, "v");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn messages_cross_nodes_and_pass_a_frozen_member() {
     let dir = tempfile::tempdir().expect("a folder");
     let (cluster, [.., frozen], ports) = Cluster::start_with_port(dir.path(), "redis").await;

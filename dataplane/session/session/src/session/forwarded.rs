@@ -15,7 +15,7 @@ use orion_api::json::FromJson;
 use orion_api::{Code, client};
 use orion_core::contention;
 use orion_core::memory_pool::Reservation;
-use orion_engine::database::{self, Purpose};
+use orion_engine::database::{self, Access, Purpose};
 use orion_raft::peer::{ForwardError, Link, Redirect, forward_request};
 
 /// The result of an attempt that has succeeded.
@@ -31,6 +31,8 @@ type Local<'a, D> = dyn Fn(Session<D>, Purpose) -> BoxFuture<'a, Result<Done, da
 struct Forwarded<'a, D: Databases> {
     session: &'a Session<D>,
     route: &'static str,
+    /// The most that the request can do.
+    access: Access,
     body: Bytes,
     local: &'a Local<'a, D>,
 }
@@ -103,7 +105,8 @@ impl<D: Databases> Attempts for Forwarded<'_, D> {
 
     async fn may_write(&self) -> bool {
         // Only statements have a dry run.
-        self.route != wire::PIPELINE || self.run(Purpose::Look).await.is_err()
+        self.access == Access::Write
+            && (self.route != wire::PIPELINE || self.run(Purpose::Look).await.is_err())
     }
 }
 
@@ -112,7 +115,7 @@ impl<D: Databases> Session<D> {
     async fn forward_any<'a>(
         &'a self,
         error: database::Error,
-        route: &'static str,
+        (route, access): (&'static str, Access),
         encode: impl FnOnce() -> Bytes,
         local: &'a Local<'a, D>,
     ) -> Result<Done, Error> {
@@ -126,6 +129,7 @@ impl<D: Databases> Session<D> {
             let request = Forwarded {
                 session: self,
                 route,
+                access,
                 body,
                 local,
             };
@@ -149,7 +153,9 @@ impl<D: Databases> Session<D> {
                 run.map(|reply| reply.map(Done::Pipeline)).boxed()
             };
             let encode = || serde_json::to_vec(pipeline).unwrap_or_default().into();
-            let done = self.forward_any(error, wire::PIPELINE, encode, &local).await?;
+            let done = self
+                .forward_any(error, (wire::PIPELINE, Access::Write), encode, &local)
+                .await?;
             match done {
                 Done::Pipeline(reply) => Ok(reply),
                 Done::Encoded(body, reservation) => self.decode(&body, reservation).await,
@@ -214,6 +220,17 @@ impl Session {
         route: &'static str,
         body: Bytes,
     ) -> BoxFuture<'a, Result<(Bytes, Reservation), Error>> {
+        self.forward_call(error, endpoints, (route, Access::Write), body)
+    }
+
+    /// A call that only reads is repeated if its reply is lost.
+    pub(super) fn forward_call<'a>(
+        &'a self,
+        error: database::Error,
+        endpoints: &'a dyn Endpoints,
+        (route, access): (&'static str, Access),
+        body: Bytes,
+    ) -> BoxFuture<'a, Result<(Bytes, Reservation), Error>> {
         Box::pin(async move {
             let body = &body;
             let local = |session: Session, _| {
@@ -223,7 +240,9 @@ impl Session {
                 };
                 answer.boxed()
             };
-            let done = self.forward_any(error, route, || body.clone(), &local).await?;
+            let done = self
+                .forward_any(error, (route, access), || body.clone(), &local)
+                .await?;
             match done {
                 Done::Encoded(output, reservation) => Ok((output, reservation)),
                 Done::Pipeline(_) => Err(Error::new(Code::Internal, "a call was answered with a pipeline")),

@@ -500,6 +500,7 @@ impl Session {
     where
         P: Procedure<Output: Into<Bytes>>,
     {
+        let call = (route, procedure.access());
         let here = async {
             let mut authorized = self.authorize().await?;
             self.line_up(&mut authorized.admitted, bytes).await;
@@ -510,7 +511,7 @@ impl Session {
         let anywhere = async {
             match here.await {
                 Ok(reply) => Ok(reply),
-                Err(error) => self.forward(error, endpoints, route, encode()).await,
+                Err(error) => self.forward_call(error, endpoints, call, encode()).await,
             }
         };
         self.observed("request", anywhere).await
