@@ -53,9 +53,9 @@ compare: tools test-build ## The SQL dialects against a real PostgreSQL and a re
 	$(TEST_BINARY) tests/mysql/run --short
 
 # The parts of the long tier. `make long-<part>` runs one.
-LONG_PARTS := features crates node cluster operator failover pairs mixed-1 mixed-2 mixed-3 seeds faults clients \
-	limits small-build dialects applications functions wings stores install upgrade soak \
-	e2e-clouds e2e-platform e2e-group e2e-upgrade
+LONG_PARTS := features crates node cluster operator failover pairs mixed-1 mixed-2 mixed-3 \
+	seeds-cluster seeds-failover faults clients limits small-build dialects applications functions wings \
+	stores install upgrade soak e2e-clouds e2e-platform e2e-group e2e-upgrade
 # $(call long,<pattern of tests/only>,<filters>)
 long = ORION_TEST_LONG=1 $(CARGO_TEST) --no-fail-fast --config "target.'cfg(all())'.runner = ['$(CURDIR)/tests/only', '$(1)']" \
 	-- --include-ignored $(addprefix --skip ,$(NOT_LONG)) $(2)
@@ -91,8 +91,8 @@ long-pairs:
 long-mixed-%:
 	ORION_SEED=$$((20261118 + 3 * $*)) ORION_ROUNDS=3 $(call long,orion/failover,mixed::)
 
-long-seeds:
-	$(call long,orion/(failover|cluster),simulated_seeds_pass)
+long-seeds-%:
+	$(call long,orion/$*,simulated_seeds_pass)
 
 long-faults:
 	$(call long,orion/(failover|cluster),simulated:: --skip simulated_seeds_pass)
