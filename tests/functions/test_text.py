@@ -1,10 +1,9 @@
-"""Random texts in Orion and in sqlean."""
+"""Random texts in Orion and in sqlean, or in another reference where sqlean has none."""
 
 import base64
 
 import pytest
 import sqlean
-from rapidfuzz.distance import OSA
 
 LETTERS = "abcdeXYZ éÉñÑøØłŁçÇäÄßæŒžŽőάΆσΣйЙжЖḉỆ한字'-_1"
 ASCII = "abcdehwABCptsk"
@@ -12,18 +11,20 @@ ASCII = "abcdehwABCptsk"
 
 @pytest.fixture
 def compare(db):
-    sqlean.extensions.enable("crypto", "fuzzy", "text", "unicode")
+    sqlean.extensions.enable("crypto", "fuzzy", "text")
     theirs = sqlean.connect(":memory:")
 
     def compare(rows, expressions):
+        """An expression that differs between the two is a pair, with Orion's first."""
         for execute in (db.script, theirs.executescript):
             execute("DROP TABLE IF EXISTS t; CREATE TABLE t (a, b)")
         db.insert("t", rows)
         theirs.executemany("INSERT INTO t VALUES (?, ?)", rows)
         found = []
         for expression in expressions:
-            query = f"SELECT {expression} FROM t ORDER BY rowid"
-            for row, (a,), (b,) in zip(rows, db.rows(query), theirs.execute(query), strict=True):
+            pair = expression if isinstance(expression, tuple) else (expression, expression)
+            query, reference = (f"SELECT {it} FROM t ORDER BY rowid" for it in pair)
+            for row, (a,), (b,) in zip(rows, db.rows(query), theirs.execute(reference), strict=True):
                 if a != (pytest.approx(b, abs=1e-12) if isinstance(b, float) else b):
                     found.append((expression, row, a, b))
                     break
@@ -36,32 +37,42 @@ def texts(rng, letters, most=12):
     return ["".join(rng.choices(letters, k=rng.randint(0, most))) for _ in range(1000)]
 
 
-def test_case_and_accents(compare, db, rng):
+def test_case(compare, rng):
     rows = [(it, rng.choice([it.swapcase(), it.upper(), it[::-1]])) for it in texts(rng, LETTERS)]
-    compare(rows, ["text_lower(a)", "text_casefold(a)", "unaccent(a)", "a = b COLLATE text_nocase"])
-    # sqlean writes past the end of its buffer if a capital has more bytes than its small letter, and it does not
-    # take Hangul for letters.
+    compare(rows, ["text_lower(a)", "text_casefold(a)", "a = b COLLATE text_nocase"])
+    # sqlean has a capital for ß, and it does not take Hangul for letters.
     compare([row for row in rows if not set("ß한") & set(row[0])], ["text_upper(a)", "text_title(a)"])
-    compare(list(zip(texts(rng, "aÉé%%_", 5), texts(rng, "aAéÉ", 5), strict=True)), [])
-    # The reference is SQLite's LIKE, because sqlean finds no match for '%b%' in 'b'.
-    assert db.rows("SELECT * FROM t WHERE text_like(a, b) != (text_lower(b) LIKE text_lower(a))") == []
+    compare(list(zip(texts(rng, "aÉé%%_", 5), texts(rng, "aAéÉ", 5), strict=True)), ["text_like(a, b)"])
 
 
-def test_fuzzy_matching(compare, db, rng):
-    names = "fuzzy_leven fuzzy_damlev fuzzy_hamming levenshtein dlevenshtein"
-    for letters in [ASCII, "abc"]:
+def test_unaccent(db, both, rng):
+    _, postgres = both
+    postgres.execute("CREATE EXTENSION unaccent")
+    db.script("CREATE TABLE t (a)")
+    samples = texts(rng, LETTERS)
+    db.insert("t", [(it,) for it in samples])
+    # PostgreSQL spells ß as ss, and leaves the breve on й.
+    query = "SELECT translate(unaccent(a), 'йЙ', 'иИ') FROM unnest(%s::text[]) AS a"
+    ours = db.rows("SELECT replace(unaccent(a), 'ß', 'ss') FROM t ORDER BY rowid")
+    assert ours == postgres.execute(query, [samples]).fetchall()
+
+
+def test_fuzzy_matching(compare, rng):
+    names = "fuzzy_leven fuzzy_damlev fuzzy_osadist levenshtein dlevenshtein"
+    # sqlean rewards a fourth character of a common prefix too.
+    has_long_prefix = "length(a) >= 4 AND substr(a, 1, 4) = substr(b, 1, 4)"
+    similarity = f"iif({has_long_prefix}, (jaro_winkler(a, b) - 0.4) / 0.6 * 0.7 + 0.3, jaro_winkler(a, b))"
+    for letters in [LETTERS, ASCII, "abc"]:
         rows = list(zip(texts(rng, letters), texts(rng, letters), strict=True))
-        compare(rows, [f"{name}(a, b)" for name in names.split()] + ["fuzzy_soundex(a)"])
-        # The reference is RapidFuzz, because sqlean miscounts some swaps.
-        assert db.rows("SELECT fuzzy_osadist(a, b) FROM t ORDER BY rowid") == [(OSA.distance(*it),) for it in rows]
-        # sqlean's similarity is wrong if the first text is the longer one, or has fewer than three characters.
-        ordered = [sorted(row, key=len) for row in rows if min(map(len, row)) > 2]
-        compare(ordered, ["fuzzy_jarowin(a, b)", "jaro_winkler(a, b)"])
+        compare(rows, [f"{name}(a, b)" for name in names.split()])
+        compare(rows, [("fuzzy_hamming(a, b)", "coalesce(fuzzy_hamming(a, b), -1)")])
+        compare(rows, [("fuzzy_jarowin(a, b)", similarity), ("jaro_winkler(a, b)", similarity)])
+        if letters.isascii():
+            compare(rows, ["fuzzy_soundex(a)"])
 
 
 def test_hashes_and_encodings(compare, rng):
-    # sqlean's base85 and url lose zero bytes.
-    rows = [(it, rng.randbytes(rng.randint(1, 20)).replace(b"\0", b"0")) for it in texts(rng, LETTERS + "~%/+.")]
+    rows = [(it, rng.randbytes(rng.randint(1, 20))) for it in texts(rng, LETTERS + "~%/+.")]
     hashes = ["md5", "sha1", "sha256", "crypto_sha384", "crypto_sha512", "crypto_blake3"]
     encoded = [f"encode({it}, '{form}')" for form in ["hex", "base32", "base64", "base85", "url"] for it in "ab"]
     decoded = [f"hex(decode({call}, {call.split(', ')[1]})" for call in encoded]
