@@ -54,8 +54,8 @@ compare: tools test-build ## The SQL dialects against a real PostgreSQL and a re
 
 # The parts of the long tier. `make long-<part>` runs one.
 LONG_PARTS := features crates node cluster operator failover pairs mixed-1 mixed-2 mixed-3 \
-	seeds-cluster seeds-failover faults clients limits small-build dialects applications functions wings \
-	stores install upgrade soak e2e-clouds e2e-platform e2e-group e2e-upgrade
+	seeds-cluster seeds-failover faults bugs clients limits small-build dialects applications functions \
+	wings stores install upgrade soak e2e-clouds e2e-platform e2e-group e2e-upgrade
 # $(call long,<pattern of tests/only>,<filters>)
 long = ORION_TEST_LONG=1 $(CARGO_TEST) --no-fail-fast --config "target.'cfg(all())'.runner = ['$(CURDIR)/tests/only', '$(1)']" \
 	-- --include-ignored $(addprefix --skip ,$(NOT_LONG)) $(2)
@@ -95,7 +95,10 @@ long-seeds-%:
 	$(call long,orion/$*,simulated_seeds_pass)
 
 long-faults:
-	$(call long,orion/(failover|cluster),simulated:: --skip simulated_seeds_pass)
+	$(call long,orion/failover,have_found_faults)
+
+long-bugs:
+	$(call long,orion/(failover|cluster),simulated:: --skip simulated_seeds_pass --skip have_found_faults)
 
 long-clients: tools test-build
 	$(CLIENT_TESTS)
