@@ -11,11 +11,13 @@
 pub(crate) mod clocks;
 mod disk;
 
+use crate::contention::block_in_place_if;
 use parking_lot::Mutex;
 use rustix::process::{Signal, getpid, kill_process};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 /// Enables the faults that the environment variables specify.
 pub fn arm() -> anyhow::Result<()> {
@@ -43,7 +45,9 @@ pub fn arm() -> anyhow::Result<()> {
         fail::cfg(point, "return").map_err(anyhow::Error::msg)?;
     }
     if let Some((point, millis)) = ordered("ORION_SLOW_AT")? {
-        fail::cfg(point, &format!("sleep({millis})")).map_err(anyhow::Error::msg)?;
+        // A worker that sleeps in place can stall the tasks and the I/O of its whole runtime.
+        let delay = move || block_in_place_if(true, || std::thread::sleep(Duration::from_millis(millis)));
+        fail::cfg_callback(point, delay).map_err(anyhow::Error::msg)?;
     }
     Ok(())
 }
