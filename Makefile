@@ -54,7 +54,7 @@ compare: tools test-build ## The SQL dialects against a real PostgreSQL and a re
 
 # The parts of the long tier. `make long-<part>` runs one.
 LONG_PARTS := features crates node cluster operator failover pairs mixed-1 mixed-2 mixed-3 \
-	seeds-cluster seeds-failover faults bugs clients limits small-build dialects applications functions \
+	seeds-cluster seeds-1 seeds-2 faults bugs clients limits small-build dialects applications functions \
 	wings stores install upgrade soak e2e-clouds e2e-platform e2e-group e2e-upgrade
 # $(call long,<pattern of tests/only>,<filters>)
 long = ORION_TEST_LONG=1 $(CARGO_TEST) --no-fail-fast --config "target.'cfg(all())'.runner = ['$(CURDIR)/tests/only', '$(1)']" \
@@ -91,8 +91,11 @@ long-pairs:
 long-mixed-%:
 	ORION_SEED=$$((20261118 + 3 * $*)) ORION_ROUNDS=3 $(call long,orion/failover,mixed::)
 
+long-seeds-cluster:
+	$(call long,orion/cluster,simulated_seeds_pass)
+
 long-seeds-%:
-	$(call long,orion/$*,simulated_seeds_pass)
+	ORION_SEED=$$((20261116 + 5 * $*)) ORION_ROUNDS=5 $(call long,orion/failover,simulated_seeds_pass)
 
 long-faults:
 	$(call long,orion/failover,have_found_faults)
