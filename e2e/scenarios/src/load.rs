@@ -81,10 +81,9 @@ impl fmt::Display for Part {
 }
 
 impl Load {
-    /// Makes the table and begins. Each worker gets its own client from `connect`. A shared pool would keep
-    /// spare connections, and a request that takes one just as a stopping node closes it is lost.
-    pub async fn start(connect: impl AsyncFn() -> Result<Client>) -> Result<Load> {
-        let (client, options) = (connect().await?, SqlOptions::default());
+    /// Makes the table and begins.
+    pub async fn start(client: Client) -> Result<Load> {
+        let options = SqlOptions::default();
         for sql in [
             "DROP TABLE IF EXISTS load",
             "CREATE TABLE load (worker INTEGER, number INTEGER)",
@@ -93,10 +92,10 @@ impl Load {
         }
         let (stop, mut workers) = (CancellationToken::new(), JoinSet::new());
         for worker in 0..WRITERS {
-            workers.spawn(write(connect().await?, worker, stop.clone()));
+            workers.spawn(write(client.clone(), worker, stop.clone()));
         }
         for _ in 0..READERS {
-            workers.spawn(read(connect().await?, stop.clone()));
+            workers.spawn(read(client.clone(), stop.clone()));
         }
         Ok(Load {
             client,

@@ -107,7 +107,7 @@ pub async fn a_group_comes_back_from_its_object_store(stage: &Stage) -> Result<S
     let kept = Statement::new("SELECT v FROM kept");
     let kept = ledger.execute(kept, &SqlOptions::default()).await?.rows;
     ensure!(kept == [[Value::Integer(42)]], "{kept:?}");
-    let seen = Load::start(async || Ok(ledger.clone())).await?.end().await?;
+    let seen = Load::start(ledger).await?.end().await?;
     ensure!(seen.is_smooth(), "{seen}");
     stage.kubectl("-n data delete db ledger --timeout=60s")?;
     stage.kubectl("-n data delete rg main --timeout=60s")?;
@@ -146,7 +146,7 @@ async fn another_group(stage: &Stage) -> Result<Duration> {
 pub async fn a_group_takes_its_data_along(stage: &Stage) -> Result<String> {
     stage.kubectl("-n data delete pvc --all --timeout=60s")?;
     another_group(stage).await?;
-    let load = Load::start(async || stage.database("ledger").await).await?;
+    let load = Load::start(stage.database("ledger").await?).await?;
     let seen = load.end().await?;
     ensure!(seen.is_smooth(), "{seen}");
     stage.kubectl("-n data delete db ledger --timeout=60s")?;

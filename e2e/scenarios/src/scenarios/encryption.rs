@@ -27,7 +27,7 @@ pub async fn the_root_key_is_rotated_under_load(stage: &Stage) -> Result<String>
     let admin = &Client::new(&sample.url_of("main")?, Some(&token))?;
     let first = root_keys(admin).await?;
 
-    let load = Load::start(async || Ok(admin.with_database("appdb"))).await?;
+    let load = Load::start(admin.with_database("appdb")).await?;
     let began = Instant::now();
     for (keys, count) in [(format!(r"{new}\n{old}"), 2), (new, 1)] {
         sample.kubectl(&format!(

@@ -26,7 +26,7 @@ fn node_of(pod: &Pod) -> Result<String> {
 /// The leader's process ends without a word.
 pub async fn a_killed_node_comes_back(stage: &Stage) -> Result<String> {
     let machines = stage.machines.as_ref().ok_or(NOT_OURS)?;
-    let load = Load::start(async || stage.database("ledger").await).await?;
+    let load = Load::start(stage.database("ledger").await?).await?;
     let leads = stage.pods("data", "orion-db.dev/leader=true").await?;
     let leader = leads.first().context("nobody leads")?;
     let restarts = |pod: &Pod| {
@@ -117,7 +117,7 @@ pub async fn a_cut_off_node_is_done_without(stage: &Stage) -> Result<String> {
     let chosen = placed.find(|(_, node)| node != "node1" && *node != taken && has_one(node));
     let (pod, node) = chosen.with_context(|| format!("no member is alone on another node: {nodes:?}"))?;
     hand_over(stage, &pod.name_any()).await?;
-    let load = Load::start(async || stage.database("ledger").await).await?;
+    let load = Load::start(stage.database("ledger").await?).await?;
     let mark = format!("cut_{}", uuid::Uuid::new_v4().simple());
     let write = format!("CREATE TABLE IF NOT EXISTS {mark} AS SELECT 42 AS v");
     machines.link(&node, "down")?;
@@ -151,7 +151,7 @@ pub async fn a_cut_off_node_is_done_without(stage: &Stage) -> Result<String> {
 pub async fn a_lost_disk_is_replaced(stage: &Stage) -> Result<String> {
     let before = stage.identities().await?;
     let lost = before.last().context("no pods")?.0.clone();
-    let load = Load::start(async || stage.database("ledger").await).await?;
+    let load = Load::start(stage.database("ledger").await?).await?;
     let began = Instant::now();
     stage.kubectl(&format!(
         "-n data annotate rg main orion-db.dev/replace={lost} --overwrite"
@@ -177,7 +177,7 @@ pub async fn a_destroyed_disk_is_made_up_for(stage: &Stage) -> Result<String> {
     let claims: Api<PersistentVolumeClaim> = Api::namespaced(stage.client.clone(), "data");
     let claim = format!("data-{lost}");
     let old = claims.get(&claim).await?.uid();
-    let load = Load::start(async || stage.database("ledger").await).await?;
+    let load = Load::start(stage.database("ledger").await?).await?;
     let began = Instant::now();
     stage.kubectl(&format!("-n data delete pvc {claim} --wait=false"))?;
     stage.kubectl(&format!("-n data delete pod {lost} --wait=false"))?;
@@ -223,7 +223,7 @@ pub async fn a_drain_waits_for_the_group(stage: &Stage) -> Result<String> {
     }
     members.retain(|_, count| *count == 1);
     ensure!(!members.is_empty(), "no machine has just one member");
-    let load = Load::start(async || stage.database("ledger").await).await?;
+    let load = Load::start(stage.database("ledger").await?).await?;
     let began = Instant::now();
     for node in members.keys() {
         let drain = format!("drain {node} --ignore-daemonsets --delete-emptydir-data --timeout=90s");
@@ -263,7 +263,7 @@ async fn store_is_back(stage: &Stage) -> Result<Duration> {
 
 /// Writes go on while the object store is away, because they are durable by the log.
 pub async fn the_object_store_may_be_away(stage: &Stage) -> Result<String> {
-    let load = Load::start(async || stage.database("ledger").await).await?;
+    let load = Load::start(stage.database("ledger").await?).await?;
     let pods: Api<Pod> = Api::namespaced(stage.client.clone(), "store");
     // Its pages are on the nodes then: one that only the object store has could not be read.
     attempt(stage, "CREATE TABLE IF NOT EXISTS outage (at)").await?;

@@ -46,7 +46,7 @@ pub async fn a_fleet_grows_heals_upgrades_and_shrinks_by_itself(stage: &Stage) -
     }
     let credentials = || sample.kubectl("get secret shop-admin tenant-0-db -o jsonpath={.items[*].data}");
     let first_credentials = credentials()?;
-    let load = Load::start(async || Ok(tenants["tenant-0"].clone())).await?;
+    let load = Load::start(tenants["tenant-0"].clone()).await?;
     let grown = settles(sample, "3/3").await?;
 
     let lost = sample.field("db tenant-0", ".status.group.name")?;

@@ -20,7 +20,7 @@ pub(super) async fn scale(stage: &Stage, replicas: u32) -> Result<()> {
 
 /// 3 → 5 → 3 → 1 → 3, under load.
 pub async fn the_group_scales_up_and_down(stage: &Stage) -> Result<String> {
-    let load = Load::start(async || stage.database("ledger").await).await?;
+    let load = Load::start(stage.database("ledger").await?).await?;
     let mut took = Vec::new();
     for replicas in [5, 3, 1, 3] {
         scale(stage, replicas).await?;
@@ -38,7 +38,7 @@ pub async fn disks_grow_while_they_are_used(stage: &Stage) -> Result<String> {
         return Err(MissingCapability("a storage class that lets disks grow").into());
     }
     let before = stage.identities().await?;
-    let load = Load::start(async || stage.database("ledger").await).await?;
+    let load = Load::start(stage.database("ledger").await?).await?;
     let change = r#"[{"op":"replace","path":"/spec/memberSets/0/storage/size","value":"2Gi"}]"#;
     let arguments = ["-n", DATA, "patch", "rg", "main", "--type=json", "-p", change];
     stage.run("kubectl", &arguments)?;
@@ -80,7 +80,7 @@ pub async fn disks_grow_while_they_are_used(stage: &Stage) -> Result<String> {
 /// Another image, one pod after the other, under load.
 pub async fn a_roll_fails_no_request(stage: &Stage) -> Result<String> {
     let before = stage.identities().await?;
-    let load = Load::start(async || stage.database("ledger").await).await?;
+    let load = Load::start(stage.database("ledger").await?).await?;
     let began = Instant::now();
     stage.kubectl(r#"-n data patch rg main --type=merge -p {"spec":{"image":"orion:next"}}"#)?;
     stage.group_is_ready(before.len(), CHANGE).await?;

@@ -179,7 +179,7 @@ pub async fn a_webhook_reaches_a_receiver_with_a_private_ca(stage: &Stage) -> Re
 pub async fn a_configuration_is_checked_before_a_pod_restarts(stage: &Stage) -> Result<String> {
     let sample = &platform(stage);
     let (load, pods) = (
-        Load::start(async || sample.client("main").await).await?,
+        Load::start(sample.client("main").await?).await?,
         sample.pod_uids("main")?,
     );
     for (config, words) in [
@@ -315,7 +315,7 @@ pub async fn one_manifest_recovers_a_lost_group_and_ends_no_running_one(stage: &
 pub async fn client_tls_is_turned_on_later(stage: &Stage) -> Result<String> {
     let sample = &platform(stage);
     let plain = sample.client("main").await?;
-    let load = Load::start(async || sample.client("main").await).await?;
+    let load = Load::start(plain.clone()).await?;
     sample.roll("main", r#"{"tls":{"clients":"Optional"}}"#)?;
     until("the Secret names TLS", WITHIN, || async {
         let url = sample.secret("LIBSQL_URL").await?;
@@ -328,8 +328,12 @@ pub async fn client_tls_is_turned_on_later(stage: &Stage) -> Result<String> {
 
     let trust = Trust::only(sample.secret("ca.crt").await?.as_bytes(), "main.platform.svc")?;
     let url = format!("{}/appdb/", sample.url_of("main")?.replace("http:", "https:"));
-    let token = sample.secret("token").await?;
-    let load = Load::start(async || Ok(Client::trusting(&url, Some(&token), &trust)?)).await?;
+    let load = Load::start(Client::trusting(
+        &url,
+        Some(&sample.secret("token").await?),
+        &trust,
+    )?)
+    .await?;
     sample.roll("main", r#"{"tls":{"clients":"Required"}}"#)?;
     let after = load.end().await?;
     ensure!(after.is_smooth(), "{after}: {:?}", after.failed_reads());

@@ -73,7 +73,7 @@ pub async fn tokens_are_renewed_and_no_request_fails(stage: &Stage) -> Result<St
 
 async fn renew_tokens(stage: &Stage) -> Result<String> {
     let (url, old) = stage.access("ledger").await?;
-    let load = Load::start(async || Ok(Client::new(&url, Some(&old))?)).await?;
+    let load = Load::start(Client::new(&url, Some(&old))?).await?;
     let keys_before = keys(stage).await?;
     let began = Instant::now();
     let overlap = format!(r#"{{"spec":{{"auth":{{"rotationOverlap":"{OVERLAP}"}}}}}}"#);
@@ -167,7 +167,7 @@ async fn certificates(stage: &Stage) -> Result<Vec<u64>> {
 /// The peers' certificate is made anew, as at two thirds of its life, and reaches each node.
 pub async fn certificates_are_renewed_and_no_request_fails(stage: &Stage) -> Result<String> {
     let pods = stage.identities().await?;
-    let load = Load::start(async || stage.database("ledger").await).await?;
+    let load = Load::start(stage.database("ledger").await?).await?;
     let before = certificates(stage).await?;
     stage.kubectl(r#"-n data patch secret main-peers -p {"data":{"tls.crt":null}}"#)?;
     let took = until("all nodes show another certificate", SPREAD, || async {

@@ -38,7 +38,7 @@ pub async fn the_last_release_is_upgraded_and_rolled_back_under_load(stage: &Sta
     sample.kubectl("wait --for=condition=Ready rg/main db/appdb --timeout=120s")?;
     sample.has("rg main", ".status.formatVersion", "6").await?;
     sample.is_reachable("main").await?;
-    let load = Load::start(async || sample.client("main").await).await?;
+    let load = Load::start(sample.client("main").await?).await?;
 
     let upgrade = "upgrade orion charts/orion --reuse-values --set image.tag=0.2.0,nodeImage.tag=0.2.0";
     change_operator(sample, upgrade).await?;

@@ -112,9 +112,11 @@ pub(crate) async fn accept_all<A: Accept>(
     acceptor.connections.drain();
     drop(listener);
     acceptor.tasks.close();
-    // Connections that remain after the grace period are closed.
-    let _ = tokio::time::timeout(GRACE, acceptor.tasks.wait()).await;
-    acceptor.close(checks).await;
+    // INVARIANT: no port closes connections before the grace period is over, because all ports share the
+    // table. Tested by `an_unused_port_does_not_end_the_grace_of_another`.
+    if tokio::time::timeout(GRACE, acceptor.tasks.wait()).await.is_err() {
+        acceptor.close(checks).await;
+    }
 }
 
 struct Acceptor<S> {

@@ -237,3 +237,34 @@ async fn a_system_without_descriptors_does_not_end_the_server() {
     stop.cancel();
     serving.await.expect("it ends");
 }
+
+#[tokio::test]
+async fn an_unused_port_does_not_end_the_grace_of_another() {
+    let (connections, stop) = (Connections::new(Limits::default()), CancellationToken::new());
+    let port = async || {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let address = listener.local_addr().expect("its address");
+        let routes = Router::new().route("/", get(async || ""));
+        let (connections, loops) = (Arc::clone(&connections), Arc::new(Loops::none()));
+        let serving = serve(listener, routes, connections, loops, stop.clone());
+        (address, tokio::spawn(serving))
+    };
+    let ((address, used), (_, unused)) = (port().await, port().await);
+    let mut client = TcpStream::connect(address).await.expect("listening");
+    let mut ask = async || {
+        let request = b"GET / HTTP/1.1\r\nhost: x\r\n\r\n";
+        client.write_all(request).await.expect("sent");
+        let mut reply = String::new();
+        while !reply.ends_with("\r\n\r\n") {
+            reply.push(client.read_u8().await.expect("a reply").into());
+        }
+        reply
+    };
+    assert!(!ask().await.contains("connection: close"));
+    stop.cancel();
+    unused.await.expect("it ends");
+    // A connection that was told to close does so in this time.
+    tokio::time::sleep(Duration::from_millis(20)).await;
+    assert!(ask().await.contains("connection: close"));
+    used.await.expect("it ends");
+}
