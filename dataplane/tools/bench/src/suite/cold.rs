@@ -20,6 +20,8 @@ const DATABASES: u32 = 60;
 const ROWS: u32 = 3000;
 /// Longer than the materialization of all of them.
 const TIMEOUT: Duration = Duration::from_secs(120);
+/// No metric tells when a node has taken a local snapshot.
+const SNAPSHOT_WITHIN: Duration = Duration::from_secs(3);
 
 /// Reads of cold databases.
 pub(super) fn measure(suite: &Suite) -> anyhow::Result<Vec<Line>> {
@@ -36,6 +38,9 @@ pub(super) fn measure(suite: &Suite) -> anyhow::Result<Vec<Line>> {
         anyhow::Ok(())
     })?;
     server.until_metric("orion_overlay_bytes", TIMEOUT, |bytes| bytes == 0.0)?;
+    // More log causes a snapshot, which now has none of those pages.
+    runtime.block_on(fill(&mut Session::new(&server.target), "bench-cold-last"))?;
+    std::thread::sleep(SNAPSHOT_WITHIN);
     server.crash_and_restart()?;
     let asked = server.object_store_requests()?;
     let mut times = runtime.block_on(async {
@@ -115,9 +120,13 @@ impl ObjectStore {
     }
 
     /// A server configuration that uses this store and materializes immediately. A disk cache would stay warm
-    /// through a restart.
+    /// through a restart, and so would the pages of a log that is replayed.
     fn config(&self) -> String {
-        self.section() + "disk_cache_bytes: 0\nmaterialize:\n  flush_bytes: 65536\n  age_seconds: 1\n"
+        let materialize = "{flush_bytes: 65536, age_seconds: 1, snapshot_log_bytes: 4096}";
+        format!(
+            "{}disk_cache_bytes: 0\nmaterialize: {materialize}\n",
+            self.section()
+        )
     }
 
     /// The section `object_store` of a server's configuration.
