@@ -53,7 +53,7 @@ use crate::page::{Image, PageNo};
 /// the standbys of whole groups in other roots, indexes with tables of their own, and actions.
 /// Level 7 added the durability of commits, the records that keep a standby's copy through a move or a
 /// recovery, batches, packs and adoption.
-pub const FORMAT_LEVEL: u32 = 7;
+pub const FORMAT_LEVEL: u32 = 8;
 
 /// The level since which an entry can be a [`Batch`].
 pub const BATCH_FORMAT: u32 = 7;
