@@ -71,7 +71,20 @@ async fn data_of_format_level_5_opens_and_takes_writes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn data_of_format_level_6_opens_and_its_standby_follows_again() {
-    let fixture = Fixture::open(6).await;
+    check_with_standby(Fixture::open(6).await).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn data_of_format_level_7_opens_and_its_standby_follows_again() {
+    let fixture = Fixture::open(7).await;
+    fixture.check_undrops().await;
+    for name in ["raced", "dropped"] {
+        fixture.db(&["drop", name]).await;
+    }
+    check_with_standby(fixture).await;
+}
+
+async fn check_with_standby(fixture: Fixture) {
     fixture.check_contents().await;
     let count = fixture.value("preview", "SELECT count(*) FROM orders").await;
     assert_eq!(count, Value::Integer(10));
@@ -160,11 +173,7 @@ async fn definitions_that_level_6_cannot_read_wait_for_level_7() {
 async fn a_database_that_level_5_dropped_comes_back_whole() {
     let fixture = Fixture::open("5-final").await;
     fixture.check_contents().await;
-    for (name, rows) in [("raced", "raced,during the drop"), ("dropped", "dropped")] {
-        fixture.db(&["undrop", name]).await;
-        let found = fixture.value(name, "SELECT group_concat(name) FROM t").await;
-        assert_eq!(found, Value::Text(rows.into()));
-    }
+    fixture.check_undrops().await;
     fixture.check_writes().await;
     fixture.node.stop().await;
 }
@@ -215,9 +224,9 @@ async fn tokens_that_level_5_revoked_stay_revoked() {
 }
 
 /// A server that runs on an unpacked archive.
-struct Fixture {
-    node: Running,
-    dir: TempDir,
+pub struct Fixture {
+    pub node: Running,
+    pub dir: TempDir,
 }
 
 impl Fixture {
@@ -225,7 +234,7 @@ impl Fixture {
         Fixture::start(Fixture::unpack(level)).await
     }
 
-    fn unpack(level: impl Display) -> TempDir {
+    pub fn unpack(level: impl Display) -> TempDir {
         let dir = tempfile::tempdir().expect("a folder");
         let formats = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats");
         let archive = formats.join(format!("level-{level}.tar.gz"));
@@ -283,7 +292,7 @@ impl Fixture {
     }
 
     /// Each database has the id and the pages that the writing release reported.
-    async fn check_pages(&self) {
+    pub async fn check_pages(&self) {
         for (name, written) in self.checksums() {
             let parsed = name.parse().expect("a name");
             let found = self.node.client.checksum(&parsed).await.expect("a checksum");
@@ -311,12 +320,20 @@ impl Fixture {
         );
     }
 
+    async fn check_undrops(&self) {
+        for (name, rows) in [("raced", "raced,during the drop"), ("dropped", "dropped")] {
+            self.db(&["undrop", name]).await;
+            let found = self.value(name, "SELECT group_concat(name) FROM t").await;
+            assert_eq!(found, Value::Text(rows.into()));
+        }
+    }
+
     async fn check_group(&self, name: &str, group: &str) {
         assert_eq!(self.database(name).await.group.as_str(), group, "{name}");
     }
 
     /// Changes every database, so `check_contents` fails afterwards.
-    async fn check_writes(&self) {
+    pub async fn check_writes(&self) {
         for name in self.checksums().keys() {
             let written = self.node.run(name, "CREATE TABLE added AS SELECT 1 AS one").await;
             written.expect(name);
@@ -326,11 +343,17 @@ impl Fixture {
         }
     }
 
-    async fn db(&self, arguments: &[&str]) {
+    pub async fn db(&self, arguments: &[&str]) {
+        self.orion(&[&["db"], arguments].concat()).await;
+    }
+
+    /// Runs a command against the server, and returns its output.
+    pub async fn orion(&self, arguments: &[&str]) -> String {
         let mut orion = Command::new(env!("CARGO_BIN_EXE_orion"));
-        orion.args(["db", "--url", &self.node.url()]).args(arguments);
+        orion.env("ORION_URL", self.node.url()).args(arguments);
         let output = output_of(orion).await;
         assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stdout).expect("text")
     }
 
     fn checksums(&self) -> BTreeMap<String, DatabaseChecksum> {
@@ -338,13 +361,13 @@ impl Fixture {
         serde_json::from_slice(&json).expect("checksums by name")
     }
 
-    async fn database(&self, name: &str) -> Database {
+    pub async fn database(&self, name: &str) -> Database {
         let parsed = name.parse().expect("a name");
         self.node.client.get_database(&parsed).await.expect(name)
     }
 
     /// The first column of the first row.
-    async fn value(&self, database: &str, sql: &str) -> Value {
+    pub async fn value(&self, database: &str, sql: &str) -> Value {
         self.node.run(database, sql).await.expect(sql)[0][0].clone()
     }
 }

@@ -52,6 +52,8 @@ mod server_dumps;
 mod telemetry;
 mod tls;
 mod warm_restart;
+#[cfg(feature = "all")]
+mod wing_formats;
 
 use orion_core::port;
 use orion_testkit::authority;
