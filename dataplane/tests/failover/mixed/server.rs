@@ -13,13 +13,9 @@ use orion_api::client::{Client, Error, SqlOptions};
 use orion_api::hrana::Statement;
 use orion_api::{DatabaseName, GroupName, Value};
 use orion_simulator::control::Simulation;
+use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-/// Small enough that a round has flushes, large commits, and databases that outgrow their packs.
-const CONFIGURATION: &str = "materialize: {flush_bytes: 65536, pack_bytes: 262144}\narchive: {interval_ms: 500}\n\
-                             limits: {large_transaction_bytes: 65536}\n";
-
-/// As in [`CONFIGURATION`].
 pub const ARCHIVE_INTERVAL_MS: u64 = 500;
 
 /// The name for `ORION_WITHOUT` of the faults that a simulated store has all the time.
@@ -32,6 +28,37 @@ pub struct Setup {
     pub features: String,
     pub members: usize,
     pub tokens: Option<Tokens>,
+    pub retention: Retention,
+}
+
+/// How long the servers keep the past.
+#[derive(Clone, Copy, Debug)]
+pub struct Retention {
+    /// How far back a restore reaches.
+    pub history: Duration,
+    /// How long a dropped database can be undropped.
+    pub dropped: Duration,
+}
+
+impl Default for Retention {
+    fn default() -> Retention {
+        let week = Duration::from_hours(7 * 24);
+        Retention {
+            history: week,
+            dropped: week,
+        }
+    }
+}
+
+/// The sizes are so small that a round has flushes, large commits, and databases that outgrow their packs.
+fn storage_configuration(retention: Retention) -> String {
+    format!(
+        "materialize: {{flush_bytes: 65536, pack_bytes: 262144, dropped_retention_seconds: {}}}\n\
+         archive: {{interval_ms: {ARCHIVE_INTERVAL_MS}, retention_hours: {}}}\n\
+         limits: {{large_transaction_bytes: 65536}}\n",
+        retention.dropped.as_secs(),
+        retention.history.as_secs() / 3600
+    )
 }
 
 impl Setup {
@@ -41,6 +68,7 @@ impl Setup {
             features,
             members: 1,
             tokens: None,
+            retention: Retention::default(),
         }
     }
 }
@@ -64,7 +92,8 @@ impl Server {
     pub async fn start(root: &Root, groups: Vec<GroupName>, setup: &Setup) -> Server {
         let (ports, tokens) = (Ports::free(), setup.tokens.clone());
         let auth = String::from_iter(tokens.as_ref().map(Tokens::configuration));
-        let mut settings = vec![format!("{CONFIGURATION}{}{auth}", setup.features); setup.members];
+        let storage = storage_configuration(setup.retention);
+        let mut settings = vec![format!("{storage}{}{auth}", setup.features); setup.members];
         settings[0] += &ports.configuration();
         let admin = tokens.as_ref().map(Tokens::admin);
         let site = root.site_of(groups[0].as_str(), &settings, admin).await;
@@ -96,6 +125,13 @@ impl Server {
             .await
             .expect("a group is created");
         self.await_group(group).await;
+    }
+
+    /// Changes the configuration files. The nodes read them at their next start.
+    pub fn change_retention(&self, old: Retention, new: Retention) {
+        for node in &self.site.nodes {
+            node.configure(&storage_configuration(old), &storage_configuration(new));
+        }
     }
 
     /// Gives the store its usual faults. Slow requests widen the gaps between the steps of an operation.

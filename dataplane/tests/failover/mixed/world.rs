@@ -5,7 +5,7 @@ use super::listings::{Listing, Way};
 use super::model::{Database, Model, Place, State};
 use super::operations::{self, Operation};
 use super::protocols;
-use super::server::{Server, Setup};
+use super::server::{Retention, Server, Setup};
 use super::tokens::Tokens;
 use super::writers::{Target, Writers};
 use crate::disk::Disk;
@@ -15,6 +15,7 @@ use orion_api::admin::{self, DatabaseState};
 use orion_api::client::{Client, SqlOptions};
 use orion_api::{DatabaseId, GroupName, Kind, Value};
 use orion_core::clock::now_ms;
+use orion_simulator::control::Simulation;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
@@ -95,6 +96,7 @@ impl World {
             features,
             members,
             tokens,
+            retention: Retention::default(),
         };
         let groups = [vec![name("g1"), name("g2")], vec![name("g3")]];
         let world = World {
@@ -172,6 +174,10 @@ impl World {
             self.check_listings(&listings.concat(), &before);
         }
         self.compare().await;
+        // In real time, no promise ages between two steps.
+        if Simulation::current().is_some() {
+            operations::check_promises(self).await;
+        }
     }
 
     /// A wrong listing changes nothing, so the round goes on, and fails at its end.
@@ -291,6 +297,7 @@ impl World {
 
     /// Brings back every dropped database, and has SQLite check all databases.
     pub async fn finish(mut self) {
+        operations::check_promises(&self).await;
         let dropped = self.model.databases.iter().filter(|it| it.is_dropped());
         for database in Vec::from_iter(dropped.cloned()) {
             operations::undrop_this(&mut self, &database).await;

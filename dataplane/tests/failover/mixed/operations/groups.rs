@@ -27,7 +27,7 @@ pub async fn restart(world: &mut World, server: usize) {
 }
 
 /// A live database of a group. It is created if the group has none.
-async fn database_in(world: &mut World, place: &Place) -> Database {
+pub async fn database_in(world: &mut World, place: &Place) -> Database {
     match world.pick(|it| it.is_live() && it.place == *place) {
         Some(database) => database,
         None => create_in(world, place.clone()).await,
@@ -200,6 +200,12 @@ pub async fn end(world: &mut World) {
 /// Destroys a server under its writers. The other server takes over, and a new one replaces the lost one.
 pub async fn takeover(world: &mut World) {
     let lost = world.rng.random_range(0..2);
+    take_over(world, lost).await;
+    world.replace_server(lost).await;
+}
+
+/// Destroys a server under its writers, and has a group of the other one take over.
+pub async fn take_over(world: &mut World, lost: usize) {
     let taker = world.pick_place(|it| it.server != lost);
     let mut promoted = Vec::new();
     // A promotion names a database, so each group needs one.
@@ -222,11 +228,10 @@ pub async fn takeover(world: &mut World) {
         }
         world.model.pass(place, &taker, |_| true);
     }
-    world.replace_server(lost).await;
 }
 
 /// Returns a time before which the archive has everything. Only rows are written after it.
-async fn destroy(world: &mut World, server: usize) -> u64 {
+pub async fn destroy(world: &mut World, server: usize) -> u64 {
     let is_elsewhere = |it: &Database| it.place.server != server;
     world.aim_writers(is_elsewhere).await;
     world.servers[server].site.archived().await;

@@ -9,8 +9,10 @@ mod databases;
 mod faults;
 mod fleet;
 mod groups;
+mod losses;
 mod machines;
 mod names;
+mod promises;
 mod time;
 
 use super::deck::{self, Overlap, is_enabled, operation};
@@ -18,6 +20,7 @@ use super::world::World;
 use rand::seq::IndexedRandom;
 
 pub use databases::undrop_this;
+pub use promises::check_promises;
 pub use time::{check_garbage, check_history};
 
 pub type Operation = deck::Operation<World>;
@@ -65,6 +68,10 @@ pub static ALL: &[Operation] = &[
     operation!("partition", 2, WithMoves, machines::partition),
     operation!("store-outage", 1, WithMoves, machines::disturb_store),
     operation!("weeks", 2, Never, time::pass_weeks),
+    operation!("retention", 2, Never, time::change_retention),
+    operation!("return", 1, Never, losses::bring_back),
+    operation!("recover", 2, Never, losses::recover),
+    operation!("gap", 1, Never, losses::recover_after_gap),
 ];
 
 pub fn named(name: &str) -> &'static Operation {

@@ -3,7 +3,9 @@
 use super::databases::{branch_of, drop_this};
 use super::faults::set_expiry;
 use super::groups::restart;
+use super::promises::check_promises;
 use crate::mixed::model::{Database, State};
+use crate::mixed::server::Retention;
 use crate::mixed::world::World;
 use crate::site::until;
 use futures::future::join_all;
@@ -12,6 +14,7 @@ use orion_api::admin;
 use orion_core::clock::now_ms;
 use orion_simulator::control::Simulation;
 use rand::RngExt;
+use rand::seq::IndexedRandom;
 use serde_json::json;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -20,8 +23,8 @@ const MINUTE: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(3600);
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
-/// How long the servers keep dropped databases and restore points.
-const RETENTION_MS: u64 = 7 * DAY.as_millis() as u64;
+/// The retentions that an administrator may choose, in days.
+const RETENTIONS: [u32; 4] = [1, 3, 7, 12];
 
 /// How long a purged database stays in the listings.
 const LISTED_MS: u64 = 7 * DAY.as_millis() as u64;
@@ -98,13 +101,57 @@ pub async fn pass_weeks(world: &mut World) {
     let is_dropped = |listed: Option<&admin::Database>| listed.is_some_and(|it| it.deleted_at_ms.is_some());
     let tombstone = await_listed(world, simulation, &expiring, is_dropped).await;
     world.model.drop(expiring.id, tombstone.expect("it is listed"));
+    await_purges(world, simulation).await;
+    pass_days(world).await;
+}
 
+/// Drops a database, restarts all servers with other retentions, and lets days pass.
+pub async fn change_retention(world: &mut World) {
+    let Some(simulation) = Simulation::current() else {
+        return;
+    };
+    if let Some(database) = world.pick(Database::is_live) {
+        drop_this(world, &database).await;
+    }
+    await_purges(world, simulation).await;
+    let old = world.setup.retention;
+    let mut draw = || DAY * *RETENTIONS.choose(&mut world.rng).expect("a retention");
+    let new = Retention {
+        history: draw(),
+        dropped: draw(),
+    };
+    world.note(format_args!("change to {new:?}"));
+    world.setup.retention = new;
+    world.aim_writers(|_| false).await;
+    for server in 0..world.servers.len() {
+        world.servers[server].change_retention(old, new);
+        restart(world, server).await;
+    }
+    // The archive keeps the entries of an erased database for as long as all others.
+    for (_, until_ms) in &mut world.erased {
+        *until_ms += new.history.saturating_sub(old.history).as_millis() as u64;
+    }
+    await_purges(world, simulation).await;
+    pass_days(world).await;
+}
+
+/// In a simulation, lets up to twenty days pass in a few steps, and checks all promises after each.
+pub async fn pass_days(world: &mut World) {
+    let Some(simulation) = Simulation::current() else {
+        return;
+    };
     for _ in 0..world.rng.random_range(0..5) {
-        world.aim_writers(|_| true).await;
+        // A database that stays idle depends on older objects than one that is written.
+        let live = world.model.live().map(|database| database.id);
+        let written = Vec::from_iter(live.filter(|_| world.rng.random_bool(0.5)));
+        world.aim_writers(|database| written.contains(&database.id)).await;
         sleep(Duration::from_millis(300)).await;
         let time = MINUTE * world.rng.random_range(20..5 * 24 * 60);
         world.note(format_args!("let {:.1} days pass", time.div_duration_f64(DAY)));
         skip(world, simulation, time).await;
+        await_purges(world, simulation).await;
+        world.await_fleet().await;
+        check_promises(world).await;
     }
     check_erasures(world, simulation).await;
     await_purges(world, simulation).await;
@@ -141,10 +188,10 @@ async fn await_listed(
 /// Waits for the purge of each dropped database whose retention is over, or is about to be.
 async fn await_purges(world: &mut World, simulation: &Simulation) {
     let margin_ms = 20 * MINUTE.as_millis() as u64;
+    let retention = world.setup.retention;
+    let dropped_ms = retention.dropped.as_millis() as u64;
     let due_at = |database: &Database| match database.state {
-        State::Dropped { at_ms } => {
-            Some(at_ms + RETENTION_MS).filter(|due_ms| *due_ms < now_ms() + margin_ms)
-        }
+        State::Dropped { at_ms } => Some(at_ms + dropped_ms).filter(|due_ms| *due_ms < now_ms() + margin_ms),
         _ => None,
     };
     while let Some(database) = world.pick(|database| due_at(database).is_some()) {
@@ -161,7 +208,7 @@ async fn await_purges(world: &mut World, simulation: &Simulation) {
         }
         world.model.get_mut(database.id).state = State::Purged;
     }
-    let earliest_ms = now_ms() + margin_ms - RETENTION_MS;
+    let earliest_ms = now_ms() + margin_ms - retention.history.as_millis() as u64;
     for database in &mut world.model.databases {
         database.restorable_from_ms = database.restorable_from_ms.max(earliest_ms);
     }
@@ -211,7 +258,8 @@ pub async fn check_garbage(world: &mut World) {
         drop_this(world, &database).await;
     }
     world.note(format_args!("let the retention of everything pass"));
-    skip(world, simulation, Duration::from_millis(RETENTION_MS)).await;
+    let retention = world.setup.retention;
+    skip(world, simulation, retention.history.max(retention.dropped)).await;
     await_purges(world, simulation).await;
     check_erasures(world, simulation).await;
     world.await_fleet().await;
