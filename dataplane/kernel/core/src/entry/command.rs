@@ -245,6 +245,13 @@ pub struct Create {
     /// What it has used so far, in a snapshot or on its way to another group. Since level 6.
     #[prost(message, optional, boxed, tag = "9")]
     pub usage: Option<Box<Usage>>,
+    /// Present if it was undropped. Since level 8.
+    #[prost(message, optional, boxed, tag = "75")]
+    pub earlier_lives: Option<Box<super::EarlierLives>>,
+    /// The stored form of the secret that an undropped database or an inherited tombstone brings along. Empty
+    /// otherwise. Since level 8.
+    #[prost(bytes = "bytes", tag = "76")]
+    pub secret: Bytes,
 }
 
 /// Creates a database at version 1, with the pages of a checkpoint. Without pages, it stays at version 0.

@@ -50,6 +50,18 @@ pub struct Policy {
     /// Only a recovery or a takeover sets this. Since level 7.
     #[prost(uint64, tag = "12")]
     lossy_epoch_number: u64,
+    /// Since level 8.
+    #[prost(bool, optional, tag = "75")]
+    parent_is_template: Option<bool>,
+}
+
+/// What a database is to its parent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kinship {
+    /// A branch or a restored copy, which may be reset to its parent.
+    Branch,
+    /// A tenant, for which the parent was only the template.
+    Tenant,
 }
 
 /// Marks a database that may have schedules, webhooks or sagas, and tells a new leader when to look at it.
@@ -135,6 +147,26 @@ impl Policy {
     pub fn parent(&self) -> Option<DatabaseId> {
         let id = u128::from(self.parent_high) << 64 | u128::from(self.parent_low);
         (id != 0).then(|| DatabaseId::from_bytes(id.to_be_bytes()))
+    }
+
+    /// The policy with a record of what the database is to its parent.
+    pub fn with_kinship(self, kinship: Kinship) -> Policy {
+        Policy {
+            parent_is_template: Some(kinship == Kinship::Tenant),
+            ..self
+        }
+    }
+
+    /// What the database is to its parent, if the policy shows that. Below level 8 it is not recorded, but only a
+    /// tenant starts the actions that it has copied, and only a tenant has both a parent and the placer's choice.
+    pub fn kinship(&self) -> Option<Kinship> {
+        let starts_copies = self.alarm.is_some_and(|alarm| alarm.starts_copies);
+        let was_placed = self.placed.and_then(|placed| placed.cause()) == Some(PlacementCause::Placed);
+        match self.parent_is_template {
+            Some(true) => Some(Kinship::Tenant),
+            Some(false) => Some(Kinship::Branch),
+            None => (self.parent().is_some() && (starts_copies || was_placed)).then_some(Kinship::Tenant),
+        }
     }
 
     /// The policy with another end of the time to live.
@@ -266,6 +298,24 @@ impl Policy {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_tenant_without_a_record_is_known_by_its_alarm_or_its_placement() {
+        let child = Policy::default().with_parent(DatabaseId::random());
+        let placed = |cause| child.with_placed(Placed::new(cause, Epoch(1), 0, false));
+        let acting = child.with_alarm(Some(Alarm {
+            starts_copies: true,
+            ..Alarm::default()
+        }));
+        assert_eq!(child.kinship(), None);
+        assert_eq!(placed(PlacementCause::Named).kinship(), None);
+        assert_eq!(placed(PlacementCause::Placed).kinship(), Some(Kinship::Tenant));
+        assert_eq!(acting.kinship(), Some(Kinship::Tenant));
+        assert_eq!(
+            acting.with_kinship(Kinship::Branch).kinship(),
+            Some(Kinship::Branch)
+        );
+    }
 
     #[test]
     fn each_policy_round_trips() {

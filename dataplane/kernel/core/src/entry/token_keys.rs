@@ -33,6 +33,33 @@ pub struct Revoked {
     /// The database's own keys that were set afterwards. Their tokens need no claim `iat`.
     #[prost(bytes = "vec", repeated, tag = "4")]
     pub later_keys: Vec<Vec<u8>>,
+    /// The ids that the database had before `id`, which give no access either. Since level 8.
+    #[prost(string, repeated, tag = "75")]
+    pub former_ids: Vec<String>,
+    /// Later times of issue that are not accepted either. Since level 8.
+    #[prost(message, repeated, tag = "76")]
+    pub interims: Vec<Interim>,
+}
+
+/// A time in which a database was dropped, and whose tokens another database of its name has revoked.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct Interim {
+    /// The first value of the claim `iat` that is not accepted, in Unix seconds.
+    #[prost(uint64, tag = "1")]
+    pub from_s: u64,
+    /// The first value that is accepted again.
+    #[prost(uint64, tag = "2")]
+    pub before_s: u64,
+}
+
+impl Revoked {
+    /// Whether a token with this claim `iat` is revoked. A token without the claim counts as the oldest.
+    pub fn covers(&self, issued_s: Option<f64>) -> bool {
+        let issued_s = issued_s.unwrap_or(0.0);
+        let is_within =
+            |interim: &Interim| (interim.from_s as f64..interim.before_s as f64).contains(&issued_s);
+        issued_s < self.before_s as f64 || self.interims.iter().any(is_within)
+    }
 }
 
 impl TokenKeys {

@@ -30,6 +30,8 @@ pub struct Catalog {
     databases: RwLock<HashMap<DatabaseId, Arc<Database>, RandomState>>,
     /// The entries of `databases` that hold their names. Every request reads this, so it is sharded.
     names: DashMap<DatabaseName, Arc<Database>, RandomState>,
+    /// The names of the undropped databases, by their former ids.
+    pub(super) former_names: DashMap<DatabaseId, DatabaseName, RandomState>,
     /// The length of `names`, which would take all its locks.
     served: AtomicUsize,
     /// All databases, sorted by [`place`].
@@ -311,6 +313,7 @@ impl Catalog {
         self.index_name(&database);
         drop(databases);
         self.index_tombstone(&database);
+        self.index_former_ids(&database);
         self.note_acting(&database);
         true
     }
@@ -338,6 +341,7 @@ impl Catalog {
     pub(super) fn release_name(&self, database: &Database) {
         self.tombstones.lock().insert(database.id);
         self.remove_name(database);
+        self.unindex_former_ids(database);
     }
 
     /// Subscribes to the steps of moves and to changes of the placement settings.
@@ -369,6 +373,7 @@ impl Catalog {
         self.count(&database.published.load());
         self.mark(database.id, false);
         self.index_tombstone(&database);
+        self.index_former_ids(&database);
         self.index_name(&database);
         listed.insert(place(&database.name, database.id), Arc::clone(&database));
         if let Some(earlier) = databases.insert(database.id, database) {
@@ -447,6 +452,7 @@ impl Catalog {
                 self.mark(database.id, true);
             }
             self.index_tombstone(&database);
+            self.index_former_ids(&database);
             if database.holds_name() {
                 self.index_name(&database);
             }

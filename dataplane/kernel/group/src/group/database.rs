@@ -62,8 +62,10 @@ pub struct Database {
     pub epoch: Epoch,
     /// The number of its base, until it has a checkpoint. See [`Database::base_epoch`].
     pub(super) first_base: Epoch,
-    /// The secret of the group that created it, if it has ever been offered. Else this group's applies.
+    /// The secret of the group that created it, if it has ever been offered or undropped. Else this group's applies.
     pub secret: Option<Secret>,
+    /// Present if it was undropped.
+    pub earlier_lives: Option<Box<entry::EarlierLives>>,
     /// Where it went, once it has [moved](State::Moved).
     pub destination: ArcSwapOption<Destination>,
     /// The creation time, in Unix milliseconds.
@@ -150,7 +152,10 @@ impl Database {
             name_position: create.name_position,
             epoch,
             first_base: epoch,
-            secret: None,
+            secret: Some(&create.secret)
+                .filter(|stored| !stored.is_empty())
+                .and_then(|stored| Secret::from_stored(stored)),
+            earlier_lives: create.earlier_lives.clone(),
             destination: ArcSwapOption::empty(),
             created_at_ms: create.created_at_ms,
             state: RwLock::new(State::Active),
@@ -193,6 +198,8 @@ impl Database {
             token_keys: None,
             controls: self.controls.load().as_deref().and_then(entry::Controls::of),
             usage: self.usage.load().as_deref().cloned().map(Box::new),
+            earlier_lives: self.earlier_lives.clone(),
+            secret: bytes::Bytes::new(),
         }
     }
 

@@ -138,6 +138,7 @@ impl Catalog {
         let snapshot = copy.published.load_full();
         self.count(&snapshot);
         self.mark(copy.id, snapshot.changed_since.is_some());
+        self.index_former_ids(&copy);
         let mut table = self.copies.0.write();
         table.by_name.insert(copy.name.clone(), copy.id);
         if let Some(earlier) = table.by_id.insert(copy.id, copy) {

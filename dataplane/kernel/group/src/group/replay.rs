@@ -185,6 +185,7 @@ impl Database {
             epoch,
             first_base: epoch,
             secret: self.secret.clone(),
+            earlier_lives: self.earlier_lives.clone(),
             destination: arc_swap::ArcSwapOption::empty(),
             created_at_ms: self.created_at_ms,
             state: RwLock::new(State::Active),

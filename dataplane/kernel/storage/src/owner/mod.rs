@@ -8,6 +8,7 @@
 //! groups/<group>/successor/…        the group that takes over from a lost one; see `failover`
 //! groups/<group>/forgotten/<id>     a database that the group had, and whose tombstone has left its catalog
 //! revocations/<name>/<n>            tokens for the name that stay revoked; see `revocations`
+//! undropped/<database id>           the name and the first id of an undropped database; see `lives`
 //! standbys/<database id>/…          the copies of a database that has changed its group; see `standbys`
 //! fleets/<fleet>/<group>            the last report of a group of a fleet; see `fleets`
 //! transactions/…                    the decisions of transactions across databases; see `decisions`
@@ -41,6 +42,7 @@ mod fleets;
 mod forgotten;
 mod groups;
 mod journal;
+mod lives;
 #[cfg(test)]
 mod model;
 mod moves;

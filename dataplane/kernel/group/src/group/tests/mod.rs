@@ -110,6 +110,8 @@ fn create(id: DatabaseId, name: &str, epoch: u64) -> Create {
     Create {
         controls: None,
         usage: None,
+        earlier_lives: None,
+        secret: Bytes::new(),
         database: Bytes::copy_from_slice(id.as_bytes()),
         name: name.to_owned(),
         epoch,
