@@ -28,7 +28,7 @@ pub struct Controls {
     /// Present while clients are blocked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub block: Option<Block>,
-    /// Whether a drop is refused.
+    /// Whether a drop, a reset and a restore in place are refused.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub delete_protection: bool,
 }

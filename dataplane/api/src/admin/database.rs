@@ -19,6 +19,10 @@ pub struct Database {
     /// Unique id. It never changes and is never reused.
     #[schema(value_type = String, format = "uuid", example = "67e55044-10b1-426f-9247-bb680e5fe0c8")]
     pub id: DatabaseId,
+    /// The ids that the database had before it was undropped, oldest first. Tokens for them are valid for it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schema(value_type = Vec<String>)]
+    pub former_ids: Vec<DatabaseId>,
     /// Name of the database. Another database may reuse it after this one is dropped.
     #[schema(value_type = String, example = "appdb")]
     pub name: DatabaseName,
@@ -63,6 +67,9 @@ pub struct Database {
     /// Where a write must be before it is acknowledged. Absent if the group's setting applies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub durability: Option<Durability>,
+    /// The durability in force: the database's own, or else its group's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub effective_durability: Option<Durability>,
     /// Only in the reply to a change that is in force but has not reached the database's durability: what a
     /// takeover could still undo.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -86,7 +93,7 @@ pub struct Database {
     pub controls: Controls,
 }
 
-/// The source of a branch.
+/// The source of a branch, or the template of a tenant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Parent {
     /// Its id.
@@ -96,6 +103,9 @@ pub struct Parent {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub name: Option<DatabaseName>,
+    /// Whether it was only the template of this database, which therefore cannot be reset to it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_template: bool,
 }
 
 /// A checksum of one node's copy of a database. Members at the same epoch and version have the same checksum.
@@ -328,7 +338,7 @@ pub struct ChangeDatabase {
     )]
     #[schema(value_type = Option<Block>)]
     pub block: Option<Option<Block>>,
-    /// Whether a drop is refused.
+    /// Whether a drop, a reset and a restore in place are refused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub delete_protection: Option<bool>,
 }
@@ -377,7 +387,7 @@ pub struct CreateDatabase {
     /// The quotas.
     #[serde(default, skip_serializing_if = "Quotas::is_empty")]
     pub quotas: Quotas,
-    /// Whether a drop is refused.
+    /// Whether a drop, a reset and a restore in place are refused.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub delete_protection: bool,
 }

@@ -3,14 +3,15 @@
 //! Each of these is a [`Job`] on the leader of a group. The request that starts a job also polls it: repeat
 //! the request until the job has ended. After a change of leader, the next repetition starts the job again.
 
-use super::CreateDatabase;
+use super::{CreateDatabase, Durability};
 use crate::error::ErrorBody;
 use crate::{DatabaseId, DatabaseName, Version};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 /// Body of `POST /restores`. It creates a database from the present or an earlier state of another one in the
-/// same object-store root.
+/// same object-store root. The last state of a dropped database under its own name is an undrop: the result has
+/// the tokens, the usage and all settings of its source, and its actions go on.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[serde(expecting = "an object with a database and a source")]
@@ -39,6 +40,10 @@ pub struct StartRestore {
     /// Takes the schema, the history of its migrations and the procedures, but no rows.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub schema_only: bool,
+    /// The durability of the new database. By default it has its source's, and a group that cannot give that refuses
+    /// the request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub durability: Option<Durability>,
 }
 
 /// Body of `PUT /databases/{name}/restores/{job}`. It gives a database, or one of its tables, another state.
@@ -60,7 +65,7 @@ pub struct RestoreInPlace {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<u64>)]
     pub version: Option<Version>,
-    /// Takes the state from the database's parent. Without a time or a version, that is its present state.
+    /// Takes the state from the parent of a branch. Without a time or a version, that is its present state.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub from_parent: bool,
     /// Restores only this table, with its indexes and triggers. It replaces the present table of that name.

@@ -73,8 +73,8 @@ pub use standby::{
 pub use token::{CreateToken, Token};
 pub use token_keys::{TOKEN_KEYS_FORMAT, TOKEN_KEYS_MAX, TokenKeys};
 pub use topology::{
-    ChangeFormatLevel, ChangeLeader, ChangeMembers, DiskSpace, END_FORMAT, Group, GroupList, Member, Node,
-    NodeList, Problem, ProblemKind, RaftState, Role,
+    ChangeFormatLevel, ChangeLeader, ChangeMembers, DiskSpace, END_FORMAT, EndGroup, Group, GroupList,
+    Member, Node, NodeList, Problem, ProblemKind, RaftState, Role,
 };
 pub use transfer::{
     BANDWIDTH_MIN, COPY_TIMEOUT_MS, CopyProgress, Grant, RemoteSource, RequestGrant, TransferRequest,

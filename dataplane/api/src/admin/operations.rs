@@ -111,7 +111,7 @@ macro_rules! admin_operations {
         200 "the job",
         400 "the request is invalid",
         404 "no such database",
-        409 "the group's format level is too old"; [pub fn restore_in_place]
+        409 "the database is protected, or the group's format level is too old"; [pub fn restore_in_place]
 
     /// Read every page of a database from the object store and run SQLite's integrity check, as a job with an id
     /// (a UUID) of your choice. Repeat the request until the job has ended.
@@ -142,13 +142,14 @@ macro_rules! admin_operations {
         200 "the group, even if it already existed with the same settings",
         409 "the group cannot be created; the error gives the reason"; [pub fn create_group]
 
-    /// End a group that holds no databases, and delete all its data in the object store regardless of retention.
-    /// The group accepts no new databases. Repeat the request until the response says `ended`.
+    /// End a group that holds no databases, and delete its data in the object store. Its dropped databases pass to
+    /// another group of the server. The group accepts no new databases. Repeat the request until the response says
+    /// `ended`.
     end_group: delete "/groups/{name}" in "groups"
-        (name: &GroupName) -> Group by core.end_group(name);
+        (name: &GroupName) ? query: EndGroup, -> Group by core.end_group(name, query);
         200 "the group; `ended` once nothing of it is left in the object store",
         404 "no such group on this node",
-        409 "the group still holds databases";
+        409 "the group still holds databases, or dropped ones that no other group can take over";
         [
             /// Repeat the call until the result has `ended` set.
             pub fn end_group

@@ -6,7 +6,7 @@ use super::{
 use crate::{GroupName, LogIndex, NodeId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use utoipa::ToSchema;
+use utoipa::{IntoParams, ToSchema};
 
 /// A replication group as one of its members sees it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -256,6 +256,17 @@ pub struct ChangeMembers {
 pub struct ChangeFormatLevel {
     /// The new format level. Every member must support it, and it can never be lowered.
     pub level: u32,
+}
+
+/// Query of `DELETE /groups/{name}`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(deny_unknown_fields)]
+pub struct EndGroup {
+    /// Purge the dropped databases, unless the server has a standby target of the group, or a group that one of
+    /// its databases has moved to.
+    #[serde(default)]
+    pub purge_dropped: bool,
 }
 
 /// Body of `PUT /groups/{name}/leader`.

@@ -99,6 +99,17 @@ impl Client {
             .await
     }
 
+    /// Like [`Client::end_group`], with the request's options.
+    pub async fn end_group_with(
+        &self,
+        name: &crate::GroupName,
+        request: crate::admin::EndGroup,
+    ) -> Result<crate::admin::Group, Error> {
+        let url = self.admin_url(&format!("/groups/{name}?purge_dropped={}", request.purge_dropped));
+        self.json(Method::DELETE, url, HeaderMap::new(), None::<&()>)
+            .await
+    }
+
     /// Drops the database with this id, deletes its objects and destroys its key. Safe to retry.
     pub async fn erase_database(
         &self,

@@ -201,6 +201,7 @@ impl Database {
             copy: false,
             ttl_ms: Some(lifetime.as_millis() as u64),
             schema_only: false,
+            durability: None,
         };
         loop {
             let job = self.0.restore(&request).await?;

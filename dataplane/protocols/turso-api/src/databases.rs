@@ -165,6 +165,7 @@ impl Call {
             copy: false,
             ttl_ms: None,
             schema_only: false,
+            durability: None,
         };
         loop {
             // Each call waits briefly for the end of the job.

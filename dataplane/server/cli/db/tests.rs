@@ -23,6 +23,8 @@ fn sample() -> Database {
         deleted_at_ms: None,
         purged_at_ms: None,
         not_durable: None,
+        former_ids: Vec::new(),
+        effective_durability: None,
         limits: Limits::default(),
         token_keys: TokenKeys::default(),
         read_policy: ReadPolicy::Strong,

@@ -63,7 +63,7 @@ pub trait Admin: Send + Sync + 'static {
     async fn get_group(&self, name: GroupName) -> Result<Group, Error>;
     /// Deletes the group's data in the object store, ends the group and returns it. Fails with `CONFLICT`
     /// while the group holds databases.
-    async fn end_group(&self, name: GroupName) -> Result<Group, Error>;
+    async fn end_group(&self, name: GroupName, request: orion_api::admin::EndGroup) -> Result<Group, Error>;
     /// Changes the members' roles and returns the group. Fails with `CONFLICT` if that is not possible now.
     async fn change_members(&self, name: GroupName, change: ChangeMembers) -> Result<Group, Error>;
     /// Removes a member and returns the group, also if the node was not a member.

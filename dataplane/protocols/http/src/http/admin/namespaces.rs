@@ -145,6 +145,7 @@ async fn fork(
         copy: false,
         ttl_ms: None,
         schema_only: false,
+        durability: None,
     };
     loop {
         // Each call waits briefly for the end of the job.

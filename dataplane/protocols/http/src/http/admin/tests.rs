@@ -55,6 +55,8 @@ impl Admin for Map {
             deleted_at_ms: None,
             purged_at_ms: None,
             not_durable: None,
+            former_ids: Vec::new(),
+            effective_durability: None,
             limits: wish.limits,
             token_keys: TokenKeys::default(),
             read_policy: ReadPolicy::Strong,
@@ -129,7 +131,7 @@ impl Admin for Map {
         Err(Error::new(Code::NotFound, "no group"))
     }
 
-    async fn end_group(&self, _: GroupName) -> Result<Group, Error> {
+    async fn end_group(&self, _: GroupName, _: orion_api::admin::EndGroup) -> Result<Group, Error> {
         Err(Error::new(Code::MembershipConflict, "it holds databases"))
     }
 
