@@ -3,7 +3,9 @@
 use super::tables::{groups, members, runtime};
 use super::{drain, pairs, settings, standbys};
 use crate::cli::output::Format;
-use orion_api::admin::{ChangeMembers, CreateGroup, Database, Group, MemberSettings, PlacementMode, Role};
+use orion_api::admin::{
+    ChangeMembers, CreateGroup, Database, EndGroup, Group, MemberSettings, PlacementMode, Role,
+};
 use orion_api::client::Client;
 use orion_api::{GroupName, NodeId};
 use std::collections::{BTreeMap, HashSet};
@@ -86,12 +88,13 @@ pub(in crate::cli) enum Command {
     },
     /// Delete a group that holds no databases, with its data in the object store. This cannot be undone.
     ///
-    /// Databases that have moved away keep their history. Dropped databases pass to a group of this server
-    /// that is a standby target or that a database has moved to. Without such a group, they are purged.
+    /// Databases that have moved away keep their history. Dropped databases pass to another group of this
+    /// server. Without such a group, the command fails while one of them can be undropped.
     End {
         /// The name of the group.
         name: GroupName,
-        /// End a group that was drained to other servers, although that purges its dropped databases.
+        /// Purge the dropped databases, unless this server has a standby target of the group, or a group that
+        /// one of its databases has moved to.
         #[arg(long)]
         purge_dropped: bool,
     },
@@ -169,7 +172,10 @@ pub(super) async fn ask(
             format.print(&client.change_leader(name, *node).await?, members, out)
         }
         Command::End { name, purge_dropped } => {
-            let group = end(client, name, *purge_dropped).await?;
+            let request = EndGroup {
+                purge_dropped: *purge_dropped,
+            };
+            let group = end(client, name, request).await?;
             format.print(&group, |group| groups(std::slice::from_ref(group)), out)
         }
         Command::SetFormatLevel { name, level } => {
@@ -179,32 +185,15 @@ pub(super) async fn ask(
 }
 
 /// Ends a group, and says what has become of its dropped databases.
-async fn end(client: &Client, name: &GroupName, may_purge: bool) -> anyhow::Result<Group> {
+async fn end(client: &Client, name: &GroupName, request: EndGroup) -> anyhow::Result<Group> {
     let can_be_undropped = |it: &Database| it.deleted_at_ms.is_some() && it.purged_at_ms.is_none();
     // The list only serves the message, so another group that is down does not prevent the end.
     let mut dropped = client.all_databases(true).await.unwrap_or_default();
     dropped.retain(|it| it.group == *name && can_be_undropped(it));
-    if !may_purge && !dropped.is_empty() {
-        let groups = client.list_groups().await?.groups;
-        let is_here = |name: &GroupName| groups.iter().any(|it| it.name == *name && !it.ended);
-        let placement = groups
-            .iter()
-            .find(|it| it.name == *name)
-            .and_then(|it| it.placement.as_ref());
-        // Whoever drains a group means to keep its data.
-        anyhow::ensure!(
-            placement.is_none_or(|it| !it.drain || it.standby_targets.iter().any(is_here)),
-            "group \"{name}\" has {} dropped databases, such as \"{}\", that its end would purge, because it was \
-             drained to other servers\nhelp: wait until their retention has passed, or pass --purge-dropped; to \
-             keep one, stop the drain, undrop it, and drain again",
-            dropped.len(),
-            dropped[0].name
-        );
-    }
     // Each request makes progress for a few seconds and then returns.
-    let mut group = client.end_group(name).await?;
+    let mut group = client.end_group_with(name, request).await?;
     while !group.ended {
-        group = client.end_group(name).await?;
+        group = client.end_group_with(name, request).await?;
     }
     if !dropped.is_empty()
         && let Ok(all) = client.all_databases(true).await

@@ -515,9 +515,10 @@ impl Job {
     }
 
     async fn inherit(&self, takeover: &Takeover<'_>, databases: &[Arc<Database>]) -> Result<usize, Stop> {
+        let source = takeover.replayed.state.catalog();
         let inherited = self
             .target
-            .inherit(databases, |own| self.keys_here(takeover, own));
+            .inherit(source, databases, |own| self.keys_here(takeover, own));
         Ok(inherited.await?)
     }
 

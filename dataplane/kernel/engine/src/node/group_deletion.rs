@@ -1,12 +1,14 @@
 //! Ends a group that has no databases, and deletes its data from the object store.
 //!
-//! If the group has an *heir* on the same node, that group inherits its dropped databases. Otherwise they are
-//! purged regardless of retention. While a database that has moved or was inherited exists, a copy of the log
+//! Another group on the same node, the *heir*, inherits the dropped databases. Without an heir the end is refused,
+//! unless the request lets it purge them. While a database that has moved or was inherited exists, a copy of the log
 //! archive is [retained], so that the database can still be restored to a time in this group.
 //!
-//! Apart from that, only the small objects about names remain (`names/<name>`, `revocations/<name>`). Other
+//! Apart from that, only the small objects about names remain (`names/`, `revocations/` and `undropped/`). Other
 //! groups in the same object store rely on them.
 //!
+//! INVARIANT: only a request that says so purges a database that can be undropped. Tested by
+//! `a_group_is_deleted_only_when_empty_and_then_takes_no_database`.
 //! INVARIANT: only a group without databases can end, and an ended group accepts none. The log decides, so
 //! all members agree. Tested by `a_group_is_deleted_only_when_empty_and_then_takes_no_database`.
 //! CRASH: after the entry, any leader continues the deletion when the request is repeated. The founding
@@ -18,8 +20,8 @@ use futures::future::{BoxFuture, Shared};
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use object_store::path::Path;
 use orion_api::GroupName;
-use orion_api::admin::END_FORMAT;
-use orion_core::entry::{End, Kind};
+use orion_api::admin::{END_FORMAT, EndGroup};
+use orion_core::entry::{End, Kind, UNDROP_FORMAT};
 use orion_core::error_chain;
 use orion_group::archive::retained::{self, Copied};
 use orion_group::group;
@@ -59,11 +61,13 @@ pub(super) type Keeping = Shared<BoxFuture<'static, Result<Option<Arc<Copied>>, 
 type IsInherited<'a> = &'a (dyn Fn(&group::Database) -> bool + Sync);
 
 impl Node {
-    /// Like [`Hosted::end`], but first gives the dropped databases to the group's heir. The two groups may
-    /// have different leaders, so an error names the group that it is about.
+    /// Ends a group, gives its dropped databases to its heir, and deletes what it has in the object store for a
+    /// while. It is to be asked again until [`Hosted::is_empty`] says that nothing is left. The two groups may have
+    /// different leaders, so an error names the group that it is about.
     pub fn end_group<'a>(
         &'a self,
         hosted: &'a Hosted,
+        request: EndGroup,
     ) -> BoxFuture<'a, Result<(), (GroupName, LifecycleError)>> {
         Box::pin(async move {
             let own = |error| (hosted.group.name.clone(), error);
@@ -74,9 +78,12 @@ impl Node {
                     .iter()
                     .any(|it| it.group.catalog.has_tombstone(database.id))
             };
-            let heir = hosted.heir_among(&others);
+            let heir = hosted.heir_among(&others, request);
             if !hosted.group.catalog.has_ended() {
-                hosted.log_end(heir.is_some()).await.map_err(own)?;
+                hosted
+                    .log_end(heir.map(Arc::as_ref), request)
+                    .await
+                    .map_err(own)?;
             }
             if let Some(heir) = heir.filter(|_| !hosted.dropped().is_empty()) {
                 let of_heir = |error: group::Error| (heir.group.name.clone(), error.into());
@@ -85,34 +92,60 @@ impl Node {
                 let left = Vec::from_iter(dropped.filter(|it| !is_inherited(it)));
                 if !left.is_empty() {
                     heir.group.check_leads().map_err(of_heir)?;
-                    heir.inherit(&left, |keys| keys.cloned()).await.map_err(of_heir)?;
+                    let inherited = heir.inherit(&hosted.group.catalog, &left, |keys| keys.cloned());
+                    inherited.await.map_err(of_heir)?;
                     if !hosted.group.serves() {
                         // The next request goes to the ended group's leader.
                         return Ok(());
                     }
                 }
             }
-            hosted.delete_for_a_while(&is_inherited).await.map_err(own)
+            hosted
+                .delete_for_a_while(&is_inherited, request)
+                .await
+                .map_err(own)
         })
     }
 }
 
 impl Hosted {
-    /// Ends the group, and deletes what it has in the object store for a while. It is to be asked again until
-    /// [`Hosted::is_empty`] says that nothing is left.
-    pub async fn end(&self) -> Result<(), LifecycleError> {
-        if !self.group.catalog.has_ended() {
-            self.log_end(false).await?;
-        }
-        self.delete_for_a_while(&|_| false).await
-    }
-
-    /// The first standby target among `others`, or else the first of them that a database has moved to.
-    fn heir_among<'a>(&self, others: &'a [Arc<Hosted>]) -> Option<&'a Arc<Hosted>> {
+    /// The first standby target among `others`, or else the first of them that a database has moved to. Unless the
+    /// dropped databases may be purged, any other group that has databases of its own will do too.
+    fn heir_among<'a>(&self, others: &'a [Arc<Hosted>], request: EndGroup) -> Option<&'a Arc<Hosted>> {
+        // At a lower level, the heir would not keep all that an undrop gives back.
+        let level = self.group.catalog.format_level().min(UNDROP_FORMAT);
+        let mut able = others
+            .iter()
+            .filter(|other| other.group.catalog.format_level() >= level);
         let databases = self.group.catalog.all().into_iter();
         let destinations = databases.filter_map(|it| Some(it.destination.load().as_ref()?.group.clone()));
         let mut names = self.placement().standby_targets.into_iter().chain(destinations);
-        names.find_map(|name| others.iter().find(|other| other.group.name == name))
+        let named = names.find_map(|name| able.clone().find(|other| other.group.name == name));
+        if named.is_some() || request.purge_dropped {
+            return named;
+        }
+        able.find(|other| other.group.catalog.following().is_none())
+    }
+
+    /// Fails if the end would purge a database that can still be undropped, unless the request allows that.
+    fn check_may_purge(
+        &self,
+        is_inherited: IsInherited<'_>,
+        request: EndGroup,
+    ) -> Result<(), LifecycleError> {
+        let mut kept = self.dropped();
+        kept.retain(|(database, at_ms)| {
+            let retention_ms = u64::try_from(self.retention_of(database).as_millis()).unwrap_or(u64::MAX);
+            let has_expired = self.store.clock().has_passed(at_ms.saturating_add(retention_ms));
+            !has_expired && !is_inherited(database) && self.group.catalog.erasure(database.id).is_none()
+        });
+        match kept.first() {
+            Some((database, _)) if !request.purge_dropped => Err(LifecycleError::HoldsDropped {
+                count: kept.len(),
+                example: database.name.clone(),
+            }),
+            _ => Ok(()),
+        }
     }
 
     /// A member that was cut off during a recovery would delete the data of the new incarnation.
@@ -128,7 +161,7 @@ impl Hosted {
         }
     }
 
-    async fn log_end(&self, has_heir: bool) -> Result<(), LifecycleError> {
+    async fn log_end(&self, heir: Option<&Hosted>, request: EndGroup) -> Result<(), LifecycleError> {
         self.check_leads_newest().await?;
         let catalog = &self.group.catalog;
         let refuse = || match catalog.served() + catalog.moves.arrivals() {
@@ -137,7 +170,9 @@ impl Hosted {
         };
         refuse()?;
         self.check_format("ending a group", END_FORMAT)?;
-        if has_heir || catalog.all().iter().any(|it| it.has_left()) {
+        self.check_may_purge(&|_| heir.is_some(), request)?;
+        let bequeaths = heir.is_some() && !self.dropped().is_empty();
+        if bequeaths || catalog.all().iter().any(|it| it.has_left()) {
             self.complete_archive().await?;
         }
         match self.group.write(Kind::End(End {})).await {
@@ -147,7 +182,11 @@ impl Hosted {
         }
     }
 
-    async fn delete_for_a_while(&self, is_inherited: IsInherited<'_>) -> Result<(), LifecycleError> {
+    async fn delete_for_a_while(
+        &self,
+        is_inherited: IsInherited<'_>,
+        request: EndGroup,
+    ) -> Result<(), LifecycleError> {
         self.check_leads_newest().await?;
         // INVARIANT: after the deletion, a new group may take the name, and its data is never deleted. Tested
         // by `a_repeated_deletion_does_not_affect_a_successor`.
@@ -155,6 +194,8 @@ impl Hosted {
             self.is_empty.store(true, Ordering::Relaxed);
             return Ok(());
         }
+        // The heir may have ended since the entry was logged.
+        self.check_may_purge(is_inherited, request)?;
         match tokio::time::timeout(TIME_SLICE, self.delete_all(is_inherited)).await {
             Ok(Ok(())) => self.is_empty.store(true, Ordering::Relaxed),
             Ok(Err(error)) => {
@@ -256,6 +297,7 @@ mod tests {
     use crate::node::Node;
     use object_store::path::Path;
     use orion_api::Code;
+    use orion_api::admin::EndGroup;
     use orion_core::entry::Limits;
 
     async fn create(node: &Node, name: &str) -> Result<(), LifecycleError> {
@@ -271,7 +313,8 @@ mod tests {
 
     async fn end(node: &Node) {
         while !node.home.is_empty() {
-            node.home.end().await.expect("it ends");
+            let request = EndGroup { purge_dropped: true };
+            node.end_group(&node.home, request).await.expect("it ends");
         }
     }
 
@@ -284,10 +327,17 @@ mod tests {
             run(&node, name, &["CREATE TABLE t (v)", "INSERT INTO t VALUES (1)"]).await;
         }
         node.drop_database("other").await.expect("dropped");
-        let refused = node.home.end().await.expect_err("it holds a database");
+        let plain_end = async || node.end_group(&node.home, EndGroup::default()).await;
+        let (_, refused) = plain_end().await.expect_err("it holds a database");
         assert!(matches!(refused, LifecycleError::Holds(1)), "{refused}");
         assert!(!left(&node).await.is_empty());
         node.drop_database("app").await.expect("dropped");
+        let (_, refused) = plain_end().await.expect_err("both can be undropped");
+        assert!(
+            matches!(refused, LifecycleError::HoldsDropped { count: 2, .. }),
+            "{refused}"
+        );
+        assert!(!node.home.group.catalog.has_ended());
         end(&node).await;
         assert_eq!(left(&node).await, [], "all is gone");
         let refused = create(&node, "app").await.expect_err("it is over");
@@ -328,7 +378,8 @@ mod tests {
         started(anew).await.stop().await;
         let before = left(&ended).await;
         assert!(!before.is_empty());
-        ended.home.end().await.expect("it has ended");
+        let repeated = ended.end_group(&ended.home, EndGroup::default()).await;
+        repeated.expect("it has ended");
         ended.stop().await;
         drop(ended);
         let ended = started(options(dir.path())).await;

@@ -60,10 +60,11 @@ impl Hosted {
         catalog.format_level() >= TOMBSTONE_FORMAT && !catalog.has_ended() && self.group.retired().is_none()
     }
 
-    /// Takes over those of another group's `databases` that can be undropped, and returns their number.
+    /// Takes over those of the `databases` of `source` that can be undropped, and returns their number.
     /// `keys` translates their token keys. The call may be repeated.
     pub async fn inherit(
         &self,
+        source: &group::Catalog,
         databases: &[Arc<Database>],
         keys: impl Fn(Option<&TokenKeys>) -> Option<TokenKeys>,
     ) -> Result<usize, group::Error> {
@@ -72,8 +73,10 @@ impl Hosted {
         }
         let is_known = |database: &Database| self.group.catalog.has_tombstone(database.id);
         let new = databases.iter().filter(|it| !is_known(it));
-        let new =
-            Vec::from_iter(new.filter_map(|it| it.tombstone_entry(keys(it.token_keys.load().as_deref()))));
+        let new = Vec::from_iter(new.filter_map(|database| {
+            let tombstone = database.tombstone_entry(keys(database.token_keys.load().as_deref()))?;
+            Some(self.group.completed(tombstone, source, database))
+        }));
         for some in new.chunks(INHERITED_AT_ONCE) {
             let tombstones = some.to_vec();
             self.group.write(Kind::Inherit(Inherit { tombstones })).await?;

@@ -34,8 +34,8 @@ pub enum LifecycleError {
     #[error("database \"{0}\" has moved to group \"{1}\"; send this request to a server of that group")]
     Moved(DatabaseName, GroupName),
     /// The database must not be dropped.
-    #[error("database \"{0}\" is protected against a drop; lift that first, with `orion db unprotect {0}`")]
-    Protected(DatabaseName),
+    #[error(transparent)]
+    Protected(#[from] group::Protected),
     /// A transaction across databases has no outcome yet.
     #[error(
         "database \"{0}\" waits for the decision of a transaction across databases; nothing was done, try again"
@@ -63,6 +63,16 @@ pub enum LifecycleError {
     /// The group cannot end while it has databases.
     #[error("the group holds {0} databases: drop them first")]
     Holds(usize),
+    /// The group cannot end without the loss of databases that can be undropped.
+    #[error(
+        "the end of the group would purge its dropped databases ({count}), such as \"{example}\", because no other group of this server can take them over; wait until their retention has passed, or pass --purge-dropped (on Kubernetes, set spec.purgeDropped)"
+    )]
+    HoldsDropped {
+        /// How many there are.
+        count: usize,
+        /// The name of one of them.
+        example: DatabaseName,
+    },
     /// The group has ended.
     #[error(
         "the group {0} has ended and accepts no databases; start a new group with an empty data directory"
@@ -146,8 +156,10 @@ impl LifecycleError {
             LifecycleError::Undecided(_) => Code::TransactionBusy,
             LifecycleError::NotArchived(_) => Code::Unavailable,
             LifecycleError::Full(_) => Code::Quota,
-            LifecycleError::Protected(_) | LifecycleError::Shared(..) => Code::ObjectConflict,
+            LifecycleError::Protected(_) => group::Protected::CODE,
+            LifecycleError::Shared(..) => Code::ObjectConflict,
             LifecycleError::Holds(_)
+            | LifecycleError::HoldsDropped { .. }
             | LifecycleError::Draining(_)
             | LifecycleError::GroupRefused(..)
             | LifecycleError::Ended(_)
