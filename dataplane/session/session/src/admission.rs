@@ -8,7 +8,7 @@ use crate::names::{self, Meant};
 use crate::observe::current;
 use crate::{Caller, Entrance, NodeDatabases, Templates};
 use orion_api::hrana::{Outcome, PipelineRequest};
-use orion_api::{Code, DatabaseId, DatabaseName, Kind, Moment, Version};
+use orion_api::{Code, DatabaseName, Kind, Moment, Version};
 use orion_core::memory_pool::MemoryPool;
 use orion_engine::database::{
     Access, Admission, Allowance, CodeLabel, Error, ForwardTo, Purpose, Recheck, RequestOptions, ViewScope,
@@ -83,9 +83,10 @@ impl<D: Databases> Sessions<D> {
         let token = caller.token.as_deref();
         self.auth.learn_key_of(token).await;
         let meant = Meant::of(caller).map(|meant| match (meant, caller.id) {
-            // The node that has relayed the request knows only the id from the token.
-            (Meant::Named(name), Some(id)) if name.parse().is_ok_and(|named| id == named) => {
-                Meant::Named(self.databases.name_of(id).unwrap_or(name))
+            // The node that has relayed the request knows only the id from the token, which may precede an undrop.
+            (Meant::Named(name), Some(_)) => {
+                let by_id = name.parse().ok().and_then(|id| self.databases.name_of(id));
+                Meant::Named(by_id.unwrap_or(name))
             }
             (meant, _) => meant.or_token(|| self.database_of_token(token)),
         });
@@ -121,6 +122,7 @@ impl<D: Databases> Sessions<D> {
         let grant = grant.map_err(|error| self.refused_on(known, token, error))?;
         let (name, database) =
             found.map_err(|error| hidden(error, &grant, meant.as_ref().map_or(&[], Meant::names)))?;
+        let grant = grant.following_undrops(&database.former_ids(), database.id());
         let access = grant
             .access_by_procedures(database.id(), &name)
             .map_err(not_this_one)?;
@@ -151,7 +153,7 @@ impl<D: Databases> Sessions<D> {
         let preferences = caller.preferences.as_ref().map_err(Error::clone)?;
         let mut options = preferences.options(&database)?;
         let waits = options.min_applied.is_some();
-        let recheck = waits.then(|| self.recheck(token, database.present_id(), &name));
+        let recheck = waits.then(|| self.recheck(token, &database, &name));
         (options.access, options.purpose) = (access, purpose);
         options.admission = Admission::Token { keys, recheck };
         options.rights = grant.rights().cloned();
@@ -298,10 +300,7 @@ impl<D: Databases> Sessions<D> {
         name: &str,
         options: &mut RequestOptions,
     ) -> Result<(), Error> {
-        let (recheck, keys) = (
-            self.recheck(token, database.present_id(), name),
-            database.token_keys(),
-        );
+        let (recheck, keys) = (self.recheck(token, database, name), database.token_keys());
         options.access = options.access.min(recheck.access(keys.as_deref())?);
         let recheck = options.min_applied.is_some().then_some(recheck);
         options.admission = Admission::Token { keys, recheck };
@@ -309,11 +308,14 @@ impl<D: Databases> Sessions<D> {
     }
 
     /// Returns a callback that verifies the token again, for use after a wait that the client can prolong.
-    fn recheck(&self, token: Option<&str>, database: DatabaseId, name: &str) -> Recheck {
+    fn recheck(&self, token: Option<&str>, database: &D::Database, name: &str) -> Recheck {
+        let id = database.present_id();
+        let former_ids = database.former_ids();
         let (auth, token, name) = (self.auth.clone(), token.map(str::to_owned), name.to_owned());
         Recheck::new(move |keys| {
             let grant = auth.verify_on(token.as_deref(), keys);
-            let access = grant.and_then(|grant| grant.access_by_procedures(database, &name));
+            let grant = grant.map(|grant| grant.following_undrops(&former_ids, id));
+            let access = grant.and_then(|grant| grant.access_by_procedures(id, &name));
             access.map_err(|error| Error::new(error.code(), error.to_string()))
         })
     }
@@ -332,7 +334,9 @@ impl<D: Databases> Sessions<D> {
         // If only the database's own keys reject a token for other databases, return "forbidden", as for a
         // missing database. A different error would reveal that the database exists.
         if let (Some((name, database)), Ok(grant)) = (known, self.auth.verify(token))
-            && let Err(forbidden) = grant.access_by_procedures(database.id(), name)
+            && let Err(forbidden) = grant
+                .following_undrops(&database.former_ids(), database.id())
+                .access_by_procedures(database.id(), name)
         {
             return not_this_one(forbidden);
         }

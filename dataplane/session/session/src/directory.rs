@@ -376,11 +376,10 @@ impl Directory {
     async fn read_owner(&self, name: &DatabaseName, asker: Asker) -> Result<Option<Owned>, Error> {
         let read = async {
             let claim = self.chains.last_claim(name).await?;
-            let Some(id) = claim
-                .map(|claim| claim.database)
-                .or_else(|| name.as_str().parse().ok())
-            else {
-                return Ok(None);
+            let id = match (claim, name.as_str().parse()) {
+                (Some(claim), _) => claim.database,
+                (None, Ok(id)) => self.chains.last_id(id).await?,
+                (None, Err(_)) => return Ok(None),
             };
             let is_released = claim.is_some_and(|claim| claim.is_released);
             let current = self.chains.current(id).await?;

@@ -113,8 +113,10 @@ pub struct Transaction<'a> {
     /// Whether the errors of the client's statements have only their code, unless `RAISE` has caused them.
     /// SQLite's messages can quote rows that the statement does not return.
     pub hides_messages: bool,
-    /// The database that it runs in.
+    /// The id by which the rows of its database name that database. An undrop keeps it, and a copy has another.
     pub database: DatabaseId,
+    /// The id that the database has in the catalog.
+    pub catalog_id: DatabaseId,
     /// The format level of that database's group. A procedure must store nothing that needs a higher one.
     pub format_level: u32,
     /// The version that the database's last restore in place has created, or 0. Counters in its tables may
@@ -326,6 +328,7 @@ pub(crate) struct Unit<P: Procedure> {
     part: Option<Part>,
     rights: Option<Arc<Rights>>,
     database: DatabaseId,
+    catalog_id: DatabaseId,
     format_level: u32,
     restored_version: Box<dyn Fn() -> Version + Send + Sync>,
     reservation: Reservation,
@@ -345,7 +348,8 @@ impl<P: Procedure> Unit<P> {
             procedure,
             part,
             rights: options.rights.clone(),
-            database: database.id(),
+            database: database.first_id(),
+            catalog_id: database.id(),
             format_level: database.format_level(),
             restored_version: Box::new(database.restored_version()),
             reservation,
@@ -392,6 +396,7 @@ impl<P: Procedure> Work for Unit<P> {
             hides_messages: false,
             access: self.procedure.access(),
             database: self.database,
+            catalog_id: self.catalog_id,
             format_level: self.format_level,
             restored_version: (self.restored_version)(),
         };

@@ -177,6 +177,12 @@ impl ConnectionBackend {
         options.observer = Some(self.queue.observer());
         options.numbers = Arc::clone(&self.queue.numbers);
         options.clock = self.queue.group.pages.bases.clock().clone();
+        let retention = options.limits.change_retention;
+        let extension = self
+            .queue
+            .database
+            .feed_extension(retention, options.clock.earliest_ms());
+        options.limits.change_retention = retention.saturating_add(extension);
         options.insights = self
             .queue
             .options

@@ -314,16 +314,16 @@ impl Databases {
         self.views.get().is_some_and(|views| views.name() == name) || self.groups.find(name).is_some()
     }
 
-    /// The name of the database with this id, unless it was dropped.
+    /// The name of the database that has this id or had it before an undrop, unless it was dropped.
     pub fn name_of(&self, id: DatabaseId) -> Option<String> {
         let groups = self.groups.all();
         let followed = self.standbys.all().into_iter();
-        let followed = followed.filter_map(|it| it.progress().archive.as_ref()?.catalog.get(id));
+        let followed = followed.filter_map(|it| it.progress().archive.as_ref()?.catalog.known_by(id));
         let mut found = groups
             .iter()
-            .filter_map(|group| group.catalog.maintained(id))
+            .filter_map(|group| group.catalog.known_by(id))
             .chain(followed);
-        Some(found.find(|database| !database.is_dropped())?.name.to_string())
+        Some(found.next()?.name.to_string())
     }
 
     /// Whether the node's groups have more than one database.

@@ -63,7 +63,7 @@ impl<'a, 'c> Store<'a, 'c> {
 
     /// Returns the number of the message's subscribers on this node.
     pub(crate) fn publish(&mut self, message: Message) -> usize {
-        let database = self.transaction.database;
+        let database = self.transaction.catalog_id;
         let receivers = self
             .hub
             .as_ref()

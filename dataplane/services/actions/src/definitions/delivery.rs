@@ -266,7 +266,7 @@ impl Sender {
         let (body, seconds) = (self.body(batch, last.time_ms), now_ms() / 1000);
         let id = format!(
             "msg_{}_{:x}_{}_{}",
-            self.database.id(),
+            self.database.first_id(),
             self.row.salt,
             last.position,
             batch.len()

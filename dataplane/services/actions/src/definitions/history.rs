@@ -16,8 +16,8 @@ pub(crate) struct History(u64);
 
 impl History {
     pub fn of(database: &Database) -> History {
-        let policy = database.entry().policy();
-        History((policy.lossy_epoch().0 % (1 << 15)) << VERSION_BITS | policy.restored().0)
+        let entry = database.entry();
+        History((entry.lifetime_lossy_epoch().0 % (1 << 15)) << VERSION_BITS | entry.lifetime_restored().0)
     }
 
     /// Whether a recovery or a takeover, and no restore, separates this history from an earlier one.

@@ -56,7 +56,7 @@ impl Webhook {
 
 /// The key of a webhook's signatures. It is stored nowhere, so no dump, replica or copy of the database has it.
 pub(super) fn secret(database: &Database, row: &Row) -> [u8; 32] {
-    let (id, salt) = (database.id(), row.salt.to_be_bytes());
+    let (id, salt) = (database.first_id(), row.salt.to_be_bytes());
     database
         .secret()
         .mac(&[b"webhook 1", id.as_bytes(), &salt, row.name.as_bytes()])

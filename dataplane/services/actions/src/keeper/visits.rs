@@ -176,6 +176,7 @@ impl Keeper {
         if look.has_copies {
             run(&database, definitions::start_copies(&database)).await?;
         } else if alarm == INHERITED
+            && self.troubles.is_empty()
             && [&look.schedules, &look.ttls, &look.webhooks]
                 .iter()
                 .all(|it| it.is_empty())

@@ -109,7 +109,7 @@ pub(super) fn renew(id: Uuid, ttl: Duration) -> Job<Option<Lease>> {
 /// Grants a lock, unless a holder conflicts.
 ///
 /// INVARIANT: an exclusive grant has a higher token than all earlier grants of its name. Tokens follow the epoch and
-/// the version, which also rise in a takeover and in a restore in place. Tested by `fencing_tokens_only_rise`.
+/// the version, which also rise in a takeover, a restore in place and an undrop. Tested by `fencing_tokens_only_rise`.
 pub(super) fn grant(
     entry: Arc<group::Database>,
     waits: Arc<Waits>,
@@ -125,7 +125,7 @@ pub(super) fn grant(
             return Ok(None);
         }
         // Several grants can share a version.
-        let floor = (entry.epoch.0 << 40) + 16 * entry.published.load().version.0;
+        let floor = (entry.lifetime_epoch().0 << 40) + 16 * entry.published.load().version.0;
         let above = leases
             .iter()
             .map(|it| it.token + i64::from(claim.mode == Mode::Exclusive))

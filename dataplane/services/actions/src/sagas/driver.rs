@@ -99,23 +99,29 @@ async fn step(server: &Server, home: &Database, saga: &mut Saga) -> Result<(), E
     let (undoes, count) = (saga.state == State::Compensating, steps.len());
     if let Some(index) = saga.step.checked_sub(undoes.into()).filter(|it| *it < count) {
         let (part, key) = (steps.swap_remove(index), format!("{}/{index}", authority.key));
-        let session = server.session(
-            part.database.as_str(),
-            Some(authority.databases[index]),
-            authority.token.as_deref(),
-        );
-        let call = match undoes {
-            true => Step::Compensate {
-                key,
-                statements: part.compensation,
-            },
-            false => Step::Apply {
-                key,
-                statements: part.statements,
-            },
+        let ask = |id: DatabaseId| {
+            let session = server.session(part.database.as_str(), Some(id), authority.token.as_deref());
+            let key = key.clone();
+            let call = if undoes {
+                let statements = part.compensation.clone();
+                Step::Compensate { key, statements }
+            } else {
+                let statements = part.statements.clone();
+                Step::Apply { key, statements }
+            };
+            async move { server.ask::<Option<String>>(&session, Call::Saga(call)).await }
         };
-        let id = authority.databases[index];
-        let answer = match server.ask(&session, Call::Saga(call)).await {
+        let mut id = authority.databases[index];
+        let mut answer = ask(id).await;
+        // A token for single databases gets "forbidden" for a missing one.
+        let is_missing = |error: &Error| matches!(error.code, Code::DatabaseNotFound | Code::AuthForbidden);
+        if answer.as_ref().is_err_and(is_missing)
+            && let Some(undropped) = undropped_as(server, id).await?
+        {
+            id = undropped;
+            answer = ask(id).await;
+        }
+        let answer = match answer {
             Err(error) if error.code == Code::DatabaseNotFound => {
                 let dropped = check_dropped(server, home, &part.database, id).await;
                 dropped.map(|()| Some(format!("database \"{}\" was dropped", part.database)))
@@ -145,6 +151,14 @@ async fn step(server: &Server, home: &Database, saga: &mut Saga) -> Result<(), E
         state => state,
     };
     Ok(())
+}
+
+/// The id that an undrop has given to a database.
+async fn undropped_as(server: &Server, id: DatabaseId) -> Result<Option<DatabaseId>, Error> {
+    let node = server.node.upgrade().ok_or_else(Error::moving)?;
+    let last = node.last_id(id).await;
+    let last = last.map_err(|error| Error::new(Code::Unavailable, error_chain::text(&error)))?;
+    Ok((last != id).then_some(last))
 }
 
 /// Fails unless there is evidence that a database was dropped.

@@ -165,11 +165,12 @@ impl Saga {
 
     fn key(&self, home: &Database) -> Key {
         let started = self.started_ms.to_be_bytes();
-        Key::new(
-            &home
-                .secret()
-                .mac(&[b"saga 1", home.id().as_bytes(), &started, self.id.as_bytes()]),
-        )
+        Key::new(&home.secret().mac(&[
+            b"saga 1",
+            home.first_id().as_bytes(),
+            &started,
+            self.id.as_bytes(),
+        ]))
     }
 }
 
@@ -210,7 +211,7 @@ async fn start(mut request: Request) -> Reply {
     let started_ms = home.group().pages.bases.clock().latest_ms().cast_signed();
     let new = Saga {
         id: request.name.clone(),
-        database_id: home.id(),
+        database_id: home.first_id(),
         state: State::Running,
         step: 0,
         cause: None,

@@ -3,8 +3,8 @@
 //! A new leader must resume sending without opening thousands of databases that have no peers. So a database
 //! gets a [`Registration`] in its group's catalog before it gets a peer or a TTL.
 //!
-//! A registration does not follow its database to another group. If the configuration allows peers, the
-//! leader therefore reads each database that has changed its owner, once, and records the result.
+//! A registration does not follow its database to another group, or through an undrop. If the configuration
+//! allows peers, the leader therefore reads each such database, once, and records the result.
 
 mod sender;
 mod worker;
@@ -175,7 +175,7 @@ impl Background {
 
     async fn inspect_arrivals(self: &Arc<Self>, group: &Arc<Group>) {
         for entry in group.catalog.all() {
-            if entry.epoch > FIRST_EPOCH
+            if entry.lifetime_epoch() > FIRST_EPOCH
                 && entry.is_active()
                 && needs_worker(group, &entry).is_none()
                 && let Err(error) = self.inspect(group, &entry).await

@@ -59,7 +59,7 @@ pub(super) async fn run(worker: Worker, peer: Peer, changes: watch::Receiver<i64
 impl Sender {
     async fn client(&self) -> Result<Client, Error> {
         let database = self.worker.database();
-        let credentials = Credentials::open(database.secret(), database.id(), &self.peer)?;
+        let credentials = Credentials::open(database.secret(), database.first_id(), &self.peer)?;
         let url = self.worker.background.allowed.check(&self.peer.url)?;
         let bucket = self.bucket().await?;
         Client::new(url, &bucket.name, bucket.kind, &credentials).await

@@ -41,7 +41,7 @@ struct List {
 
 /// Returns a function that describes a bucket of the request's database.
 fn describer(request: &Request) -> impl Fn(&mut Transaction<'_>, &str) -> Result<Description, Abort> + use<> {
-    let (secret, id) = (request.database().secret().clone(), request.database().id());
+    let (secret, id) = (request.database().secret().clone(), request.database().first_id());
     let background = Arc::clone(&request.background);
     move |transaction, name| {
         let (bucket, mut peers) = (Bucket::get(transaction, name)?, Vec::new());

@@ -141,7 +141,7 @@ fn seal(request: &Request, bucket: &str, peers: Vec<PeerBody>) -> Result<Vec<Pee
             return Err(invalid(format!("the peer {url} is listed twice")));
         }
         let peer = credentials
-            .seal(database.secret(), database.id(), bucket, url)
+            .seal(database.secret(), database.first_id(), bucket, url)
             .map_err(invalid)?;
         if peer.credentials.len() > CREDENTIALS_BYTES_MAX {
             return Err(invalid(format!(

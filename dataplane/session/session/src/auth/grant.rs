@@ -166,6 +166,15 @@ impl Grant {
         *held = access.max(*held);
     }
 
+    /// Passes the access through the `former` ids of an undropped database on to its `present` one.
+    pub(crate) fn following_undrops(mut self, former: &[DatabaseId], present: DatabaseId) -> Grant {
+        let through = |id: &DatabaseId| self.databases.get(&id.to_string()).copied();
+        if let Some(access) = former.iter().filter_map(through).max() {
+            self.allow(present.to_string(), access);
+        }
+        self
+    }
+
     /// Removes the access to single databases. Returns `None` if no access to any database is left.
     pub(super) fn without_names(self) -> Option<Grant> {
         self.is_broad().then(|| Grant {
@@ -176,7 +185,8 @@ impl Grant {
 
     /// Removes the access through a name or an id whose tokens are revoked. Fails if nothing else is left.
     pub(super) fn without(mut self, revoked: &Revoked) -> Result<Grant, AuthError> {
-        let by_id = revoked.id.as_ref().and_then(|id| self.databases.remove(id));
+        let ids = revoked.id.iter().chain(&revoked.former_ids);
+        let by_id = ids.filter_map(|id| self.databases.remove(id)).max();
         match self.databases.remove(&revoked.name).or(by_id) {
             Some(_) if !self.is_broad() && self.databases.is_empty() => {
                 Err(AuthError::Stranger(match revoked.id {

@@ -176,7 +176,7 @@ impl Verifier {
         let revoked = keys
             .and_then(|keys| keys.revoked.as_ref())
             .filter(|_| signer != Signer::LaterKey);
-        let revoked = revoked.filter(|it| claims.iat.is_none_or(|issued| issued < it.before_s as f64));
+        let revoked = revoked.filter(|revoked| revoked.covers(claims.iat));
         let grant = self.check_scope(claims.grant())?;
         match revoked {
             Some(revoked) => signer.limit(grant.without(revoked)?, keys),

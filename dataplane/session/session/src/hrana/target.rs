@@ -24,6 +24,11 @@ pub trait Target: Clone + Send + Sync + 'static {
         self.id()
     }
 
+    /// The ids that it had before its undrops, by which tokens name it too.
+    fn former_ids(&self) -> Vec<DatabaseId> {
+        Vec::new()
+    }
+
     /// The secret of its group.
     fn secret(&self) -> &Secret;
 
@@ -167,6 +172,10 @@ impl Target for Arc<database::Database> {
 
     fn present_id(&self) -> DatabaseId {
         database::Database::present_id(self)
+    }
+
+    fn former_ids(&self) -> Vec<DatabaseId> {
+        database::Database::former_ids(self)
     }
 
     fn secret(&self) -> &Secret {

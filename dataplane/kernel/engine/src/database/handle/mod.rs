@@ -179,6 +179,16 @@ impl Database {
         self.present().id
     }
 
+    /// The ids that it had before its undrops, by which tokens name it too.
+    pub fn former_ids(&self) -> Vec<DatabaseId> {
+        self.present().former_ids().collect()
+    }
+
+    /// The id with which it was created. Its rows, and the keys that are derived for them, depend on that.
+    pub fn first_id(&self) -> DatabaseId {
+        self.entry.first_id()
+    }
+
     /// The version that the last restore in place has created, or 0. The function stays current.
     pub fn restored_version(&self) -> impl Fn() -> Version + Send + Sync + use<> {
         let entry = Arc::clone(&self.entry);

@@ -12,6 +12,7 @@ use orion_core::backend::ReadError;
 use orion_core::encryption::PrivateFile;
 use orion_core::page::{Extent, Image, PageNo, PageSize};
 use orion_core::{durable, error_chain};
+use orion_group::group::Protected;
 use orion_group::materialize::{self, large_commit};
 use orion_storage::overlay::{Pages, Snapshot};
 use std::sync::Arc;
@@ -95,6 +96,12 @@ impl large_commit::Changes for Replacement {
 }
 
 impl Database {
+    /// Fails if no other state may replace the database's content, or that of a table.
+    pub fn check_unprotected(&self) -> Result<(), Error> {
+        let checked = self.entry.check_unprotected();
+        checked.map_err(|protected| Error::new(Protected::CODE, protected.to_string()))
+    }
+
     /// The version that an earlier restore with this key has replaced, if there was one. This node must lead.
     pub async fn restored_with(&self, key: &IdempotencyKey) -> Result<Option<Version>, Error> {
         self.check_leads()?;
@@ -130,6 +137,7 @@ impl Database {
             return Ok(replaced);
         }
         self.check_served()?;
+        self.check_unprotected()?;
         let present = self.entry.published.load_full();
         let (old_size, new_size) = (present.extent.page_size, content.extent().page_size);
         if old_size.zip(new_size).is_some_and(|(old, new)| old != new) {

@@ -142,7 +142,9 @@ impl Hosted {
         };
         let imported = imported.filter(|_| !is_others).map(|imported| &imported.entry);
         let mut keys = imported.and_then(|import| import.token_keys.clone());
-        if created.is_reused {
+        if let Some(lives) = imported.and_then(|import| import.create.earlier_lives.as_deref()) {
+            keys = self.with_interim(keys, &name, lives.dropped_at_ms).await?;
+        } else if created.is_reused {
             keys = self.with_revocations(keys, &name, of_node).await?;
         }
         let created = self.commit_create(made, &name, settings, keys, imported).await;
@@ -369,7 +371,12 @@ impl Hosted {
         };
         let kind = match imported.cloned() {
             Some(import) => Kind::Import(Box::new(entry::Import {
-                create,
+                create: entry::Create {
+                    usage: import.create.usage,
+                    earlier_lives: import.create.earlier_lives,
+                    secret: import.create.secret,
+                    ..create
+                },
                 token_keys,
                 ..import
             })),

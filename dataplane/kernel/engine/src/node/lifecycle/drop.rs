@@ -72,18 +72,7 @@ impl Hosted {
     ) -> Result<DatabaseInfo, LifecycleError> {
         self.check_takes_changes()?;
         let database = self.find_meant(meant).await?;
-        let is_protected = || {
-            database
-                .controls
-                .load()
-                .as_ref()
-                .is_some_and(|it| it.delete_protection)
-        };
-        let check = || match is_protected() {
-            true => Err(LifecycleError::Protected(database.name.clone())),
-            false => Ok(()),
-        };
-        check()?;
+        database.check_unprotected()?;
         self.check_owns(&database).await?;
         let handle = databases.open(Arc::clone(&self.group), &database);
         let undecided = || LifecycleError::Undecided(database.name.clone());
@@ -93,7 +82,7 @@ impl Hosted {
         };
         let flushed = tokio::time::timeout(FLUSH_MAX, self.flush_for_undrop(&database, databases));
         let _write_lock = flushed.await;
-        check()?;
+        database.check_unprotected()?;
         // Another member may have led meanwhile.
         if undrop == Undrop::Possible && database.prepared().is_some() {
             self.group.check_leads()?;

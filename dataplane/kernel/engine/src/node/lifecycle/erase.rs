@@ -92,13 +92,10 @@ impl Node {
     fn relatives(&self, database: &Database) -> Vec<Arc<Database>> {
         let mut all = Vec::from_iter(self.groups.all().iter().flat_map(|group| group.catalog.all()));
         all.sort_by_key(|it| it.created_at_ms);
-        let mut descendants = HashSet::from([database.id]);
+        let mut descendants = HashSet::<_>::from_iter(database.former_ids().chain([database.id]));
         for other in &all {
-            if other
-                .policy()
-                .parent()
-                .is_some_and(|parent| descendants.contains(&parent))
-            {
+            let mut sources = other.former_ids().chain(other.policy().parent());
+            if sources.any(|source| descendants.contains(&source)) {
                 descendants.insert(other.id);
             }
         }

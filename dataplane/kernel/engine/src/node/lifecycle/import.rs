@@ -27,7 +27,7 @@ use orion_core::encryption::PrivateFile;
 use orion_core::entry::{self, Limits, PageChange, PageContent, Policy, TokenKeys};
 use orion_core::page::{self, Chain, Delta, Extent, Image, PageNo, PageSize};
 use orion_core::{durable, error_chain};
-use orion_group::group::{ImportMarker, imported_header};
+use orion_group::group::{ImportMarker, Revival, imported_header};
 use orion_group::materialize;
 use orion_storage::base::{self, Checkpoint, Header, Writer};
 use std::fs::File;
@@ -72,6 +72,8 @@ pub struct NewDatabase {
     pub controls: Controls,
     /// The token keys of the new database.
     pub token_keys: Option<TokenKeys>,
+    /// What it takes over from the dropped database that it continues.
+    pub revival: Option<Revival>,
     /// Its pages.
     pub content: Content,
     /// Cancels the import.
@@ -144,6 +146,7 @@ impl Node {
             policy: import.policy,
             controls: Controls::default(),
             token_keys: import.token_keys.clone(),
+            revival: None,
             content: Content::File(Arc::new(file), import.extent),
             cancel: import.cancel.clone(),
         };
@@ -158,6 +161,7 @@ impl Node {
         progress: impl Fn(u64),
     ) -> Result<(), ImportError> {
         self.check_import(hosted, &import.name).await?;
+        hosted.note_lives(import).await?;
         hosted.running_imports.lock().insert(import.id);
         let _running = Running(hosted, import.id);
         // The client waits for these writes.
@@ -214,7 +218,7 @@ impl Node {
         // Writing a base can take long, so the create then looks again.
         let claimed = (checkpoint.is_empty() && !is_spent).then_some(claim);
         let entry = entry::Import {
-            create: entry::Create::default(),
+            create: import.revival.clone().map(continuing).unwrap_or_default(),
             marker: marker.version,
             checkpoint,
             page_count: extent.page_count,
@@ -234,6 +238,16 @@ impl Node {
             )
             .await?;
         Ok(())
+    }
+}
+
+/// The part of a create that continues a dropped database.
+fn continuing(revival: Revival) -> entry::Create {
+    entry::Create {
+        usage: revival.usage.map(Box::new),
+        earlier_lives: Some(Box::new(revival.earlier_lives)),
+        secret: revival.secret,
+        ..entry::Create::default()
     }
 }
 
@@ -271,6 +285,18 @@ pub(super) async fn store(
 }
 
 impl Hosted {
+    /// For an undrop: lets other servers find the new database by the ids of its earlier lives.
+    async fn note_lives(&self, new: &NewDatabase) -> Result<(), LifecycleError> {
+        let lives = new.revival.iter().map(|revival| &revival.earlier_lives);
+        let ids = Vec::from_iter(lives.flat_map(entry::EarlierLives::ids));
+        // The undrops before this one have recorded the other ids.
+        if let (Some(first), Some(last)) = (ids.first(), ids.last()) {
+            let note = |id| self.chains.note_life(id, &new.name, *first);
+            tokio::try_join!(note(*last), note(new.id))?;
+        }
+        Ok(())
+    }
+
     /// Whether a new database of this size gets its pages through the log, and so shares no object.
     pub fn imports_through_log(&self, extent: Extent) -> bool {
         self.uses_packs() && (1..=self.pack_bytes).contains(&extent.bytes())

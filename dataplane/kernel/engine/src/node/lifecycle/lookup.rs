@@ -2,7 +2,7 @@
 
 use super::LifecycleError;
 use crate::node::Hosted;
-use orion_api::admin::{Controls, DatabaseState, OperationId};
+use orion_api::admin::{Controls, DatabaseState, Durability, OperationId};
 use orion_api::{DatabaseId, DatabaseName, Epoch, GroupName, Version};
 use orion_core::entry::{Limits, Policy, TokenKeys};
 use orion_core::page::Checksum;
@@ -17,6 +17,8 @@ use std::sync::atomic::Ordering;
 pub struct DatabaseInfo {
     /// Its id.
     pub id: DatabaseId,
+    /// The ids that it had before its undrops, oldest first.
+    pub former_ids: Vec<DatabaseId>,
     /// Its name.
     pub name: DatabaseName,
     /// The group that serves it.
@@ -47,6 +49,8 @@ pub struct DatabaseInfo {
     pub token_keys: Option<Arc<TokenKeys>>,
     /// How fresh its reads are, and how long its objects stay.
     pub policy: Policy,
+    /// Its own durability, or else that of its group.
+    pub durability: Durability,
     /// Its labels, quotas, block and protection.
     pub controls: Controls,
     /// Its running move.
@@ -221,6 +225,7 @@ impl Hosted {
         };
         DatabaseInfo {
             id: database.id,
+            former_ids: database.former_ids().collect(),
             name: database.name.clone(),
             group: destination
                 .as_ref()
@@ -239,6 +244,7 @@ impl Hosted {
             limits: **database.limits.load(),
             token_keys: database.token_keys.load_full(),
             policy: database.policy(),
+            durability: self.group.durability_of(database),
             controls: database.controls.load().as_deref().cloned().unwrap_or_default(),
             operation: self
                 .group

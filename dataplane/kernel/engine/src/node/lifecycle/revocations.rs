@@ -1,7 +1,8 @@
 //! Revokes the tokens of one database, and keeps them revoked across a drop.
 //!
 //! A database with keys of its own rejects the group's tokens for its name. A later database of that name has
-//! the group's keys again, so it rejects those tokens by their issue time instead.
+//! the group's keys again, so it rejects those tokens by their issue time instead. An undropped database has the
+//! keys and the revocations that it had at its drop.
 //!
 //! INVARIANT: the object store has the revocation before the name is free, and a create reads it after it has
 //! won the name. Tested by `tokens_that_a_dropped_database_revoked_do_not_open_the_next_one`.
@@ -11,7 +12,7 @@ use crate::node::Hosted;
 use bytes::Bytes;
 use orion_api::DatabaseName;
 use orion_core::clock::now_ms;
-use orion_core::entry::{Kind, REVOCATION_FORMAT, Revoked, SetTokenKeys, TokenKeys};
+use orion_core::entry::{Interim, Kind, REVOCATION_FORMAT, Revoked, SetTokenKeys, TokenKeys};
 use orion_group::group::{Database, State};
 use std::sync::Arc;
 use std::time::Duration;
@@ -61,7 +62,8 @@ impl Hosted {
                     name,
                     before_s,
                     id,
-                    later_keys: Vec::new(),
+                    former_ids: database.former_ids().map(|id| id.to_string()).collect(),
+                    ..Revoked::default()
                 }),
                 ..keys
             }),
@@ -79,6 +81,35 @@ impl Hosted {
             self.chains.revoke_tokens(&dropped.name, before_s).await?;
         }
         Ok(())
+    }
+
+    /// The keys of an undropped database: the `keys` that it had at its drop. If another database has had the name
+    /// since and has revoked tokens, those that were issued after the drop stay revoked.
+    ///
+    /// INVARIANT: an undrop makes exactly the tokens valid that were valid at the drop. Tested by
+    /// `an_undrop_restores_exactly_the_tokens_that_were_valid`.
+    pub(super) async fn with_interim(
+        &self,
+        keys: Option<TokenKeys>,
+        name: &DatabaseName,
+        dropped_at_ms: u64,
+    ) -> Result<Option<TokenKeys>, LifecycleError> {
+        let from_s = dropped_at_ms / 1000 + 1;
+        let before_s = self.chains.revoked_before_s(name).await?;
+        let Some(before_s) = before_s.filter(|before_s| *before_s > from_s) else {
+            return Ok(keys);
+        };
+        outlast(before_s).await;
+        let mut keys = keys.unwrap_or(TokenKeys {
+            with_group: true,
+            ..TokenKeys::default()
+        });
+        let revoked = keys.revoked.get_or_insert_with(|| Revoked {
+            name: name.to_string(),
+            ..Revoked::default()
+        });
+        revoked.interims.push(Interim { from_s, before_s });
+        Ok(Some(keys))
     }
 
     /// Adds the revocations of the earlier databases of a name to the `keys` of a new one.

@@ -27,6 +27,21 @@ impl Node {
             .find_map(|group| Some(group.catalog.get(id)?.name.clone()))
     }
 
+    /// The database that this node's groups serve, and that has this id or had it before an undrop.
+    pub fn served_by_id(&self, id: DatabaseId) -> Option<Arc<group::Database>> {
+        let groups = self.groups.live();
+        let mut known = groups.iter().filter_map(|group| group.catalog.known_by(id));
+        known.find(|database| database.holds_name())
+    }
+
+    /// The last id of the database that has had this one, in any group of the root. Only an undrop changes it.
+    pub async fn last_id(&self, id: DatabaseId) -> Result<DatabaseId, orion_storage::owner::Error> {
+        match self.served_by_id(id) {
+            Some(database) => Ok(database.id),
+            None => self.shared.chains.last_id(id).await,
+        }
+    }
+
     /// Merges the lists of all groups, by name and id. A database that has moved is shown in its last epoch.
     pub(in crate::node) fn gather(
         &self,

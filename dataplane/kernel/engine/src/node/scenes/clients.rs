@@ -71,6 +71,8 @@ async fn create(running: &RunningNode) {
         let create = Create {
             controls: None,
             usage: None,
+            earlier_lives: None,
+            secret: Bytes::new(),
             database: Bytes::copy_from_slice(id.as_bytes()),
             name: name_of(number),
             epoch: 1,
