@@ -13,14 +13,9 @@ const INTERVAL: Duration = Duration::from_secs(5);
 pub(super) async fn drop_expired(node: Arc<Node>, admin: Arc<dyn Admin>, group: Arc<Group>) {
     tokio::time::sleep(INTERVAL).await;
     for database in group.catalog.all() {
-        let is_protected = database
-            .controls
-            .load()
-            .as_ref()
-            .is_some_and(|it| it.delete_protection);
         let expires_at_ms = database.policy().expires_at_ms();
         let has_expired = expires_at_ms.is_some_and(|at_ms| node.store().clock().has_passed(at_ms));
-        if !database.is_active() || is_protected || !has_expired {
+        if !database.is_active() || !has_expired || database.check_unprotected().is_err() {
             continue;
         }
         match admin

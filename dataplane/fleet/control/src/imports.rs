@@ -181,6 +181,7 @@ impl Imports {
             policy: job.policy,
             controls: job.controls.clone(),
             token_keys: None,
+            revival: None,
             content: Content::File(Arc::clone(&job.file), extent),
             cancel: upload.cancel.clone(),
         };

@@ -6,7 +6,7 @@ use super::tables::fields;
 use crate::cli::output::{Format, size};
 use anyhow::bail;
 use orion_api::admin::{
-    CreateDatabase, Database, DatabaseState, Job, JobPhase, Limits, ListDatabases, OperationId,
+    CreateDatabase, Database, DatabaseState, Durability, Job, JobPhase, Limits, ListDatabases, OperationId,
     RestoreInPlace, RestoreSource, StartRestore,
 };
 use orion_api::client::{Client, Error};
@@ -68,6 +68,8 @@ pub(super) enum Command {
         placement: NewDatabase,
     },
     /// Replace the content of a branch with that of its parent. It keeps its URL, tokens and settings.
+    ///
+    /// A database that is protected, or was created from a template, cannot be reset.
     Reset {
         /// The name of the branch.
         name: DatabaseName,
@@ -83,9 +85,10 @@ pub(super) enum Command {
         /// The name of the branch.
         name: DatabaseName,
     },
-    /// Bring back a dropped database within its retention period, with its limits, policies and token keys.
+    /// Bring back a dropped database within its retention period.
     ///
-    /// The database gets a new id.
+    /// Under its own name, it has its tokens, settings, usage and branches, and its webhooks and schedules go on.
+    /// Under another name it is a copy, in which those are paused.
     Undrop {
         /// The name that the database had.
         name: DatabaseName,
@@ -124,6 +127,9 @@ pub(super) struct NewDatabase {
     /// Drop the new database after this time, such as 30m, 12h or 7d.
     #[arg(long, value_name = "DURATION", value_parser = orion_api::parse_duration_ms)]
     ttl: Option<u64>,
+    /// The durability of the new database: quorum, archive or standby [default: that of its source].
+    #[arg(long, value_name = "LEVEL", value_parser = super::settings::durability)]
+    durability: Option<Durability>,
     #[command(flatten)]
     limits: LimitOptions,
 }
@@ -184,11 +190,14 @@ pub(super) async fn ask(
                 group,
                 copy,
                 ttl,
+                durability,
                 limits,
                 ..
             } = placement;
-            if group.is_some() || *copy || ttl.is_some() || Limits::from(limits) != Limits::default() {
-                bail!("--group, --copy, --ttl and limits apply only to a new database");
+            let has_settings =
+                ttl.is_some() || durability.is_some() || Limits::from(limits) != Limits::default();
+            if group.is_some() || *copy || has_settings {
+                bail!("--group, --copy, --ttl, --durability and limits apply only to a new database");
             }
             let request = RestoreInPlace {
                 table: table.clone(),
@@ -271,6 +280,7 @@ pub(super) async fn ask(
         version: at.and_then(Moment::version),
         copy: placement.copy,
         ttl_ms: placement.ttl,
+        durability: placement.durability,
         schema_only: matches!(
             command,
             Command::Branch {
@@ -295,6 +305,8 @@ pub(super) async fn ask(
     };
     if job.version.is_none() {
         eprintln!("Database \"{new}\" exists already, from an earlier request with the same key.");
+    } else if matches!(&request.source, RestoreSource::Dropped(name) if name == new) {
+        eprintln!("Database \"{new}\" is back.");
     } else if job.total_bytes == 0 {
         eprintln!("The source was empty in that state, so database \"{new}\" is empty.");
     } else if let Some(version) = job.version {
@@ -357,7 +369,7 @@ async fn in_place(
 /// The newest version of a parent in another group, which the branch's server may not know.
 async fn version_of_remote_parent(client: &Client, name: &DatabaseName) -> anyhow::Result<Option<Version>> {
     let branch = client.get_database(name).await?;
-    let Some(parent) = branch.parent else {
+    let Some(parent) = branch.parent.filter(|parent| !parent.is_template) else {
         return Ok(None);
     };
     let name = match parent.name {

@@ -63,7 +63,7 @@ pub(super) enum Command {
         /// The name of the database.
         name: DatabaseName,
     },
-    /// Make a drop of a database fail.
+    /// Make a drop of a database fail, and a reset or a restore in place too.
     Protect {
         /// The name of the database.
         name: DatabaseName,

@@ -6,6 +6,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use orion_api::admin::{Database, DatabaseState, GetUsage, ListDatabases, Usage, UsagePeriod};
 use orion_api::client::Client;
 use orion_api::{DatabaseId, DatabaseName, Moment};
+use std::collections::HashSet;
 
 /// LIMIT: the databases that are asked at a time.
 const AT_ONCE: usize = 16;
@@ -37,9 +38,15 @@ pub(super) async fn of_all(client: &Client, query: GetUsage) -> anyhow::Result<V
             state: database.state,
         })
     };
-    let mut sums = Vec::new();
+    let mut sums = Vec::<Sum>::new();
+    let mut continued = HashSet::new();
     loop {
         let page = client.list_databases(&listing).await?;
+        continued.extend(
+            page.databases
+                .iter()
+                .flat_map(|database| database.former_ids.clone()),
+        );
         // A database takes its usage along when it moves to other servers.
         let here = page
             .databases
@@ -54,6 +61,8 @@ pub(super) async fn of_all(client: &Client, query: GetUsage) -> anyhow::Result<V
         );
         listing.after = page.next;
         if listing.after.is_none() {
+            // An undropped database has the usage of its tombstone too.
+            sums.retain(|sum| !continued.contains(&sum.database_id));
             return Ok(sums);
         }
     }

@@ -16,9 +16,9 @@ use futures::{StreamExt, TryStreamExt, stream};
 use openraft::ServerState;
 use orion_api::admin::{
     AppliedObject, BlobMetrics, ChangeDatabase, ChangeFormatLevel, ChangeLeader, ChangeMembers, Controls,
-    CreateDatabase, Database, DatabaseChecksum, DatabaseList, DatabaseState, DiskSpace, Erasure, Group,
-    GroupList, IdempotencyMetrics, Limits, ListDatabases, Member, Metrics, Node as NodeObject, NodeList,
-    ObjectList, Parent, PlacementCause, PlacementMetrics, RaftMetrics, RaftState, Role, Selector,
+    CreateDatabase, Database, DatabaseChecksum, DatabaseList, DatabaseState, DiskSpace, EndGroup, Erasure,
+    Group, GroupList, IdempotencyMetrics, Limits, ListDatabases, Member, Metrics, Node as NodeObject,
+    NodeList, ObjectList, Parent, PlacementCause, PlacementMetrics, RaftMetrics, RaftState, Role, Selector,
     StorageMetrics, TOKEN_KEYS_MAX, TokenKeys, WriteActivity,
 };
 use orion_api::{Code, DatabaseId, DatabaseName, GroupName, LogIndex, NodeId};
@@ -34,6 +34,7 @@ use orion_group::group::{NameLocks, place, to_its_end};
 use orion_placement::{Placement, drain_status};
 use orion_session::Sessions;
 use orion_session::auth::PublicKey;
+use orion_session::usage;
 use orion_storage::store::{Area, Operation};
 use orion_web::admin::{
     Admin, Copy, Created, Error, FleetAdmin, HistoryAdmin, ImportAdmin, OverviewAdmin, PlacementAdmin,
@@ -94,7 +95,7 @@ impl NodeAdmin {
             schemas: Schemas::new(Arc::clone(&node), Arc::clone(&sessions)),
             rollouts,
             imports: Imports::new(Arc::clone(&node)),
-            histories: Histories::new(&node, Arc::clone(&placement)),
+            histories: Histories::new(&node, Arc::clone(&placement), Arc::clone(&sessions)),
             node,
             url,
             started_at_ms: now_ms(),
@@ -113,10 +114,8 @@ impl NodeAdmin {
             endpoint: (state != DatabaseState::Dropped).then(|| format!("{url}/{}/", info.name)),
             operation: info.operation,
             not_durable: None,
-            parent: info.policy.parent().map(|id| Parent {
-                id,
-                name: self.node.name_of(id),
-            }),
+            parent: self.histories.parent_of(&info.name, info.policy),
+            former_ids: info.former_ids,
             expires_at_ms: info.policy.expires_at_ms(),
             controls: info.controls,
             id: info.id,
@@ -133,6 +132,7 @@ impl NodeAdmin {
             token_keys: info.token_keys.as_deref().map(keys_of).unwrap_or_default(),
             read_policy: info.policy.reads(),
             durability: info.policy.durability(),
+            effective_durability: Some(info.durability),
             dropped_retention_ms: {
                 let retention = info.policy.retention();
                 let retention = retention.unwrap_or(self.node.options().drop_retention);
@@ -171,6 +171,16 @@ impl NodeAdmin {
                 (info.group, info.moved_to_url) = (owner.group, None);
             }
             info.epoch = owner.epoch;
+        }
+    }
+
+    /// Names the present id of a branch's parent on other servers, if an undrop has changed it. A tenant needs its
+    /// template for nothing, so it costs no request.
+    async fn follow_undrops(&self, parent: &mut Parent) {
+        if !parent.is_template
+            && let Ok(Ok(id)) = tokio::time::timeout(OWNER_LOOKUP, self.node.last_id(parent.id)).await
+        {
+            parent.id = id;
         }
     }
 
@@ -486,7 +496,11 @@ impl Admin for NodeAdmin {
             if info.moved_at_ms.is_some() {
                 self.follow_owner_chain(&mut info).await;
             }
-            return Ok(self.database(info));
+            let mut database = self.database(info);
+            if let Some(parent) = &mut database.parent {
+                self.follow_undrops(parent).await;
+            }
+            return Ok(database);
         }
         caught_up?;
         Err(self.error(&name, LifecycleError::NotFound(name.to_string())))
@@ -618,6 +632,15 @@ impl Admin for NodeAdmin {
             .check_drop_reaches(name.as_str())
             .await;
         reaches.map_err(|why| self.error(&name, why))?;
+        if let Some((group, entry)) = self
+            .node
+            .groups
+            .find(name.as_str())
+            .filter(|(group, _)| group.serves())
+        {
+            // The tombstone then has the usage for an undrop, even if the group is lost right after the drop.
+            let _ = usage::collect(&self.node, &group, Some(entry.id), usage::MEMBER_TIMEOUT).await;
+        }
         let (node, meant) = (Arc::clone(&self.node), name.clone());
         let dropped = to_its_end(async move {
             let _guard = turn;
@@ -669,9 +692,9 @@ impl Admin for NodeAdmin {
         Ok(self.group(&hosted))
     }
 
-    async fn end_group(&self, name: GroupName) -> Result<Group, Error> {
+    async fn end_group(&self, name: GroupName, request: EndGroup) -> Result<Group, Error> {
         let hosted = self.hosted(&name)?;
-        let ended = self.node.end_group(&hosted).await;
+        let ended = self.node.end_group(&hosted, request).await;
         ended.map_err(|(group, why)| error(&group, why))?;
         Ok(self.group(&hosted))
     }

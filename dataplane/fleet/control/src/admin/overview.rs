@@ -169,8 +169,13 @@ impl NodeAdmin {
             .as_deref()
             .map(|ids| ids.split(',').map(str::parse).collect())
             .transpose();
-        let parents: Option<HashSet<DatabaseId>> =
+        let mut parents: Option<HashSet<DatabaseId>> =
             parents.map_err(|why| Error::new(Code::InvalidRequest, format!("parents: {why}")))?;
+        // A branch records the id that its parent had when the branch was made.
+        if let Some(ids) = &mut parents {
+            let served = Vec::from_iter(ids.iter().filter_map(|id| self.node.served_by_id(*id)));
+            ids.extend(served.iter().flat_map(|parent| parent.former_ids()));
+        }
         let has_parent = |entry: &Database| {
             parents
                 .as_ref()
@@ -293,7 +298,7 @@ fn matches(query: &SearchDatabases, selector: &Selector, entry: &Database) -> bo
             .blocked
             .is_none_or(|wanted| wanted == controls.block.is_some())
         && query.branches.is_none_or(|wanted| wanted == parent.is_some())
-        && query.id.is_none_or(|id| id == entry.id)
+        && query.id.is_none_or(|id| entry.has_had(id))
         && selector.matches(&controls.labels)
 }
 

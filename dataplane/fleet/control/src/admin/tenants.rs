@@ -6,7 +6,8 @@ use crate::limits;
 use async_trait::async_trait;
 use http::HeaderMap;
 use orion_api::admin::{
-    CreateDatabase, CreateToken, Database, DatabaseState, GetUsage, TENANT_FORMAT, Token, Usage, month_of,
+    CreateDatabase, CreateToken, Database, DatabaseState, GetUsage, NeededDurability, TENANT_FORMAT, Token,
+    Usage, month_of,
 };
 use orion_api::{Code, DatabaseId, DatabaseName};
 use orion_core::clock::now_ms;
@@ -76,6 +77,10 @@ impl NodeAdmin {
                 Err(_) => limits::beyond_defaults(&found.limits, &self.node.options().database),
             },
             controls: found.controls,
+            durability: found.effective_durability.map(|level| NeededDurability {
+                level,
+                is_own: found.durability.is_some(),
+            }),
         })
     }
 
@@ -165,8 +170,9 @@ impl TenantAdmin for NodeAdmin {
                 .await
                 .map(Created::New);
         };
+        let parent = self.histories.parent_of(&existing.name, existing.policy);
         let is_same = spec.idempotency_key.is_none()
-            && existing.policy.parent() == Some(template.id)
+            && parent.is_some_and(|parent| parent.id == template.id)
             && spec.group.as_ref().is_none_or(|group| *group == existing.group)
             && existing.limits == limits::over(&spec.limits, &existing.limits)
             && spec.is_met_by(&existing.controls);

@@ -59,9 +59,15 @@ impl Histories {
             let checked = hosted.check_format("a restore in place", BRANCH_FORMAT);
             checked.map_err(|why| error(&hosted.group.name, why))?;
         }
-        let source = match (request.from_parent, entry.policy().parent()) {
+        let source = match (request.from_parent, self.parent_of(&name, entry.policy())) {
             (false, _) => entry.id,
-            (true, Some(parent)) => parent,
+            (true, Some(parent)) if parent.is_template => {
+                return invalid(&format!(
+                    "database \"{name}\" was created from a template, and is no branch that can be reset; to go back \
+                     to an earlier state, restore it in place"
+                ));
+            }
+            (true, Some(parent)) => parent.id,
             (true, None) => {
                 return invalid(&format!(
                     "database \"{name}\" is not a branch, so it has no parent"
@@ -84,7 +90,8 @@ impl Histories {
                 running.update(|job| job.replaced_version = Some(replaced));
                 return Ok(());
             }
-            let source = this.source(source).await;
+            check_may_replace(&database, &request)?;
+            let source = this.life_at(source, request.time_ms).await?;
             check_has_present(&source, &request)?;
             let asked = Goal {
                 time_ms: request.time_ms,
@@ -137,6 +144,7 @@ impl Histories {
             .await??;
         running.update(|job| (job.version, job.total_bytes) = (Some(file.version), file.extent.bytes()));
         running.enter(JobPhase::Storing, 0);
+        check_may_replace(database, &request)?;
         let (file, table) = (Arc::clone(&scratch.file), request.table.unwrap_or_default());
         let refused =
             |why: &str| Error::new(Code::InvalidRequest, format!("the table was not restored: {why}"));
@@ -163,13 +171,20 @@ impl Histories {
     }
 }
 
+/// Only a table that is restored under a new name replaces nothing.
+fn check_may_replace(database: &Database, request: &RestoreInPlace) -> Result<(), Error> {
+    if request.new_table.is_none() {
+        database.check_unprotected()?;
+    }
+    Ok(())
+}
+
 /// A reset without a time needs a parent that still has a present.
 fn check_has_present(source: &Source, request: &RestoreInPlace) -> Result<(), Error> {
     let is_dropped = source.info.as_ref().is_some_and(|it| it.dropped_at_ms.is_some());
     if is_dropped && request.time_ms.is_none() && request.version.is_none() {
         let message = format!(
-            "the parent, {}, was dropped, and an undrop makes a new database; name a time before the drop \
-             with --at, or make a new branch",
+            "the parent, {}, was dropped; undrop it, or name a time before the drop with --at",
             source.label()
         );
         return Err(Error::new(Code::DatabaseNotFound, message));

@@ -2,10 +2,13 @@
 //! restores in place (`in_place.rs`) and repairs (`repair.rs`). `source.rs` finds the states, also for views
 //! of the past.
 
+mod family;
 mod in_place;
+mod original;
 mod repair;
 mod restore;
 mod schema_only;
+mod settings;
 mod source;
 mod template;
 
@@ -22,6 +25,7 @@ use orion_engine::database;
 use orion_engine::node::{DatabaseInfo, ImportError, LifecycleError, Node};
 use orion_group::archive::history::{self, ArchiveStarts, History, Step};
 use orion_placement::Placement;
+use orion_session::Sessions;
 use orion_web::admin::{Error, HistoryAdmin};
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -39,6 +43,7 @@ type Earliest = (Epoch, Instant, Option<u64>);
 pub(super) struct Histories {
     node: Arc<Node>,
     placement: Arc<Placement>,
+    sessions: Arc<Sessions>,
     jobs: Jobs,
     templates: Arc<tokio::sync::Semaphore>,
     starts: Arc<ArchiveStarts>,
@@ -47,11 +52,16 @@ pub(super) struct Histories {
 
 impl Histories {
     /// Also serves the node's views of the past, for as long as the result lives.
-    pub(super) fn new(node: &Arc<Node>, placement: Arc<Placement>) -> Arc<Histories> {
+    pub(super) fn new(
+        node: &Arc<Node>,
+        placement: Arc<Placement>,
+        sessions: Arc<Sessions>,
+    ) -> Arc<Histories> {
         let histories = Arc::new(Histories {
             jobs: Jobs::new(Arc::clone(node)),
             node: Arc::clone(node),
             placement,
+            sessions,
             templates: Arc::new(tokio::sync::Semaphore::new(template::AT_ONCE)),
             starts: Arc::default(),
             earliest: Arc::default(),

@@ -8,8 +8,10 @@ use super::{Histories, failed, not_leader};
 use crate::admin::error;
 use crate::jobs::Running;
 use crate::limits;
-use orion_api::admin::{Controls, IDEMPOTENCY_KEY_BYTES_MAX, Job, JobPhase, RestoreSource, StartRestore};
-use orion_api::{Code, DatabaseId, Version};
+use orion_api::admin::{
+    Controls, IDEMPOTENCY_KEY_BYTES_MAX, Job, JobPhase, NeededDurability, RestoreSource, StartRestore,
+};
+use orion_api::{Code, DatabaseId};
 use orion_core::entry::{Alarm, BRANCH_FORMAT};
 use orion_engine::database::Databases;
 use orion_engine::node::{DatabaseInfo, Hosted, NewDatabase};
@@ -17,14 +19,18 @@ use orion_group::archive::history::Goal;
 use orion_web::admin::Error;
 use std::sync::Arc;
 
+/// The table of a database's schedules, times to live and webhooks.
+const ACTIONS_TABLE: &str = "_orion_actions";
+
 /// Why a copy is made.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
     Restore,
     /// The copy gets the token keys of its source, as an undropped database always does.
     Fork,
-    /// The copy starts its schedules and webhooks, and gets none of the events in the change feed.
-    Tenant,
+    /// The copy starts its schedules and webhooks, and gets none of the events in the change feed. It has the
+    /// durability that its template's server has reported.
+    Tenant(Option<NeededDurability>),
 }
 
 impl Histories {
@@ -156,77 +162,49 @@ impl Histories {
             time_ms: request.time_ms,
             version: request.version,
         };
+        let is_tenant = matches!(purpose, Purpose::Tenant(_));
         // The steps are boxed, because together their futures would overflow the stack.
         let load = Box::pin(async {
             let located = self.locate(source, asked, group).await?;
-            match request.copy {
-                _ if purpose == Purpose::Tenant => self.load_template(running, &located, id).await,
+            let settings = Box::pin(self.settings(hosted, request, source, purpose)).await?;
+            let loaded = match request.copy {
+                _ if is_tenant => self.load_template(running, &located, id).await,
                 _ if request.schema_only => {
                     self.load_schema(running, &located, id, hosted.group.catalog.format_level())
                         .await
                 }
                 true => self.copy(running, &located).await,
                 false => self.share_or_copy(running, &located, id).await,
-            }
+            };
+            Ok::<_, Error>((settings, loaded?))
         });
-        let loaded = running.unless_cancelled(load).await??;
+        let (mut settings, loaded) = running.unless_cancelled(load).await??;
         let bytes = loaded.content.extent().bytes();
         running.update(|job| (job.version, job.total_bytes) = (Some(loaded.version), bytes));
-        let limits = match &source.info {
-            Some(info) if request.database.limits == Default::default() => info.limits,
-            _ => limits::wished(&request.database.limits),
-        };
-        let most = limits::in_force(&limits, &self.node.options().database).size_bytes;
+        let most = limits::in_force(&settings.limits, &self.node.options().database).size_bytes;
         if let Some(most) = most.filter(|most| bytes > *most) {
             let message = format!(
                 "the copy has {bytes} bytes, and the new database's size limit is {most}; raise it with --size-bytes"
             );
             return Err(Error::new(Code::Quota, message));
         }
-        let undropped =
-            (source.info.as_ref()).filter(|_| matches!(request.source, RestoreSource::Dropped(_)));
-        let with_keys = undropped.or(source.info.as_ref().filter(|_| purpose == Purpose::Fork));
-        let mut policy = undropped.map(|it| it.policy);
-        if hosted.group.catalog.format_level() >= BRANCH_FORMAT {
-            let own = policy.unwrap_or_default().with_restored(Version(0));
-            let starts_copies = purpose == Purpose::Tenant;
-            // The catalog of another server is not at hand, so its template may have actions.
-            let may_act = source
-                .info
-                .as_ref()
-                .is_none_or(|it| it.moved_at_ms.is_some() || it.policy.alarm().is_some());
-            let alarm = (starts_copies && may_act).then(|| Alarm {
-                starts_copies,
+        // Only the content tells, because the actions of an imported or restored template are paused.
+        if is_tenant && self.may_have(&loaded.content, ACTIONS_TABLE).await? {
+            let alarm = Alarm {
+                starts_copies: true,
                 ..Alarm::default()
-            });
-            let own = own.with_alarm(alarm).with_prepared(None);
-            let now_ms = self.node.store().clock().latest_ms();
-            let own = own.with_expiry(request.ttl_ms.map(|ttl_ms| now_ms.saturating_add(ttl_ms)));
-            // A reset to the parent would bring its rows.
-            let has_parent = undropped.is_none() && !request.schema_only;
-            policy = Some(if has_parent {
-                own.with_parent(source.id)
-            } else {
-                own
-            });
+            };
+            settings.policy = settings.policy.map(|policy| policy.with_alarm(Some(alarm)));
         }
-        if request.database.group.is_some() {
-            policy = orion_placement::pinned_at_creation(hosted, policy);
-        }
-        let token_keys = with_keys.and_then(|it| it.token_keys.clone());
-        let before = undropped.map(|it| it.controls.clone()).unwrap_or_default();
-        let controls = Controls {
-            block: before.block.clone(),
-            ..request.database.controls(before)
-        };
         running.enter(JobPhase::Storing, 0);
         let import = NewDatabase {
             id,
             name: name.clone(),
-            limits,
-            policy,
-            controls,
-            token_keys: token_keys.as_deref().cloned(),
+            limits: settings.limits,
+            policy: settings.policy,
+            controls: settings.controls,
+            token_keys: settings.token_keys,
+            revival: settings.revival,
             content: loaded.content.clone(),
             cancel: running.cancel.clone(),
         };

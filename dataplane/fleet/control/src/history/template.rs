@@ -6,13 +6,13 @@ use super::restore::Purpose;
 use super::source::{Loaded, Located};
 use crate::jobs::Running;
 use crate::limits;
-use orion_api::admin::{Controls, CreateDatabase, RestoreSource, StartRestore};
+use orion_api::admin::{Controls, CreateDatabase, NeededDurability, RestoreSource, StartRestore};
 use orion_api::{Code, DatabaseId, Version};
 use orion_core::durable::run_blocking;
 use orion_core::entry;
 use orion_engine::database::Content;
 use orion_engine::node::Hosted;
-use orion_sqlite::sql::{LocalFile, may_have_change_feed};
+use orion_sqlite::sql::{LocalFile, may_have_table};
 use orion_web::admin::Error;
 use std::sync::Arc;
 
@@ -26,6 +26,12 @@ pub(crate) struct Template {
     pub version: Option<Version>,
     pub limits: entry::Limits,
     pub controls: Controls,
+    /// `None` if its server does not report it.
+    pub durability: Option<NeededDurability>,
+}
+
+fn failed(why: &dyn std::fmt::Display) -> Error {
+    Error::new(Code::Unavailable, format!("cannot read the template: {why}"))
 }
 
 impl Histories {
@@ -37,17 +43,8 @@ impl Histories {
         located: &Located<'_>,
         tenant: DatabaseId,
     ) -> Result<Loaded, Error> {
-        let failed = |why: &dyn std::fmt::Display| {
-            Error::new(Code::Unavailable, format!("cannot read the template: {why}"))
-        };
         let mut loaded = self.share_or_copy(running, located, tenant).await?;
-        let (content, pages) = (loaded.content.clone(), Arc::clone(&self.node.home.group.pages));
-        let look = move || may_have_change_feed(content.extent().page_count, |no| content.page(&pages, no));
-        if !run_blocking(look)
-            .await
-            .map_err(|why| failed(&why))?
-            .map_err(|why| failed(&why))?
-        {
+        if !self.may_have(&loaded.content, "_orion_changes").await? {
             return Ok(loaded);
         }
         if let Content::Shared(_) = loaded.content {
@@ -65,6 +62,15 @@ impl Histories {
                 .map_err(|why| failed(&why))?;
         }
         Ok(loaded)
+    }
+
+    /// Whether a template's content may have this table of the server.
+    pub(super) async fn may_have(&self, content: &Content, table: &'static str) -> Result<bool, Error> {
+        let content = content.clone();
+        let pages = Arc::clone(&self.node.home.group.pages);
+        let look = move || may_have_table(table, content.extent().page_count, |no| content.page(&pages, no));
+        let looked = run_blocking(look).await.map_err(|why| failed(&why))?;
+        looked.map_err(|why| failed(&why))
     }
 
     pub(crate) async fn branch_template(
@@ -88,11 +94,13 @@ impl Histories {
             copy: false,
             ttl_ms: None,
             schema_only: false,
+            durability: None,
         };
         self.check_new(hosted, &request).await?;
         let turn = self.templates.acquire().await;
         let _turn = turn.map_err(|why| Error::new(Code::Unavailable, why.to_string()))?;
         let source = self.source(template.id).await;
-        Box::pin(self.run_restore(&Running::new(), hosted, (id, &request), &source, Purpose::Tenant)).await
+        let purpose = Purpose::Tenant(template.durability);
+        Box::pin(self.run_restore(&Running::new(), hosted, (id, &request), &source, purpose)).await
     }
 }

@@ -69,7 +69,7 @@ pub use arguments::Args;
 pub use audit::Write;
 pub use budget::Budget;
 pub use budget::reply_bytes;
-pub use change_feed::may_have_change_feed;
+pub use change_feed::may_have_table;
 pub use concurrent::Replay;
 pub use connection::{Connection, InterruptHandle};
 pub use deprecated::TransactionStep;

@@ -46,6 +46,14 @@ impl Family {
                 ..SearchDatabases::default()
             };
             let found = client.search_databases(&query).await?.databases.pop();
+            // The child may know a parent on other servers only by the id that it had before an undrop.
+            let link = family
+                .members
+                .first_mut()
+                .and_then(|child| child.database.parent.as_mut());
+            if let Some((link, found)) = link.zip(found.as_ref()) {
+                link.id = found.database.id;
+            }
             next = found.as_ref().and_then(|found| parent(&found.database));
             family.members.splice(..0, found);
         }
@@ -116,6 +124,8 @@ pub(crate) async fn show(Manager(user): Manager, database: Database) -> Result<P
     let name = &database.name;
     let own = database.client.get_database(name).await?;
     let family = Family::read(&database.client, own.id).await?;
+    let is_branch = own.parent.as_ref().is_some_and(|parent| !parent.is_template);
+    let offers_reset = is_branch && user.scope == Scope::Admin;
     let tree = html! {
         ul.tree { @if let Some(root) = family.members.first() { (family.item(root)) } }
         @if family.hidden > 0 {
@@ -131,7 +141,7 @@ pub(crate) async fn show(Manager(user): Manager, database: Database) -> Result<P
                 input name="ttl" aria-label="New time to live" placeholder="12h, 7d, or empty for none";
                 button data-confirm="Change when this database is dropped?" { "Set time to live" }
             }
-            @if let Some(parent) = family.get(parent(&own)).filter(|_| user.scope == Scope::Admin) {
+            @if let Some(parent) = family.get(parent(&own)).filter(|_| offers_reset) {
                 form method="post" action=(database_url(name, "/reset")) data-target="#changed" {
                     input type="hidden" name="id" value=(own.id);
                     input type="hidden" name="job" value=(OperationId::new_v4());

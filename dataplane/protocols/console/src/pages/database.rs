@@ -91,7 +91,8 @@ fn with_controls(database: &admin::Database, summary: Markup) -> Markup {
                 (labels(&controls.labels))
                 @if let Some(parent) = &database.parent {
                     a href=(database_url(&database.name, "/branch")) {
-                        "A branch of " (parent.name.as_ref().map_or("another database", |name| name.as_str()))
+                        @if parent.is_template { "Created from " } @else { "A branch of " }
+                        (parent.name.as_ref().map_or("another database", |name| name.as_str()))
                     }
                 }
             }

@@ -174,6 +174,7 @@ pub(crate) async fn undrop(
         copy: false,
         ttl_ms: None,
         schema_only: false,
+        durability: None,
     };
     restore::advance(&user.client, &request).await
 }

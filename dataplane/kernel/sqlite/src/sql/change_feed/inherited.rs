@@ -5,17 +5,17 @@ use crate::sql::{FileError, LocalFile};
 use orion_core::page::PageNo;
 use rusqlite::OpenFlags;
 
-/// The start of the feed's row in `sqlite_schema`: its type, its name and the name of its table.
-const ENTRY: &[u8] = b"table_orion_changes_orion_changes";
-
 /// The type of a b-tree page with children (SQLite's file format, 1.6).
 const INTERIOR: u8 = 5;
 
-/// Whether a database may have a change feed. This reads only the pages of its schema, through `read`.
-pub fn may_have_change_feed<P: AsRef<[u8]>, E>(
+/// Whether a database may have one of the server's tables. This reads only the pages of its schema, through `read`.
+pub fn may_have_table<P: AsRef<[u8]>, E>(
+    table: &str,
     page_count: u32,
     mut read: impl FnMut(PageNo) -> Result<P, E>,
 ) -> Result<bool, E> {
+    // The start of the table's row in `sqlite_schema`: its type, its name and the name of its table.
+    let entry = format!("table{table}{table}").into_bytes();
     let mut pending = vec![PageNo::FIRST];
     for _ in 0..page_count {
         let Some(no) = pending.pop() else { break };
@@ -26,7 +26,7 @@ pub fn may_have_change_feed<P: AsRef<[u8]>, E>(
                 Some(children) => pending.extend(children),
                 None => return Ok(true),
             },
-            false if page.windows(ENTRY.len()).any(|it| it == ENTRY) => return Ok(true),
+            false if page.windows(entry.len()).any(|window| window == entry) => return Ok(true),
             false => {}
         }
     }

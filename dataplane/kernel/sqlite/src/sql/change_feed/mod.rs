@@ -19,7 +19,7 @@ mod inherited;
 mod log;
 mod switch;
 
-pub use inherited::may_have_change_feed;
+pub use inherited::may_have_table;
 pub(super) use switch::{DEFINITION, QUERY, Switch, TABLE, changes_the_log};
 
 use super::connection::Connection;
