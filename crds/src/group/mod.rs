@@ -308,10 +308,14 @@ pub struct ReplicationGroupSpec {
     #[serde(default)]
     pub service_monitor: bool,
     /// What happens to the data when this object is deleted. Retain keeps the object store's data and the
-    /// volumes. Delete waits until no database is left, and then deletes the group's data in the object
-    /// store, regardless of `tombstoneRetention`, and its members' volumes.
+    /// volumes. Delete waits until no database is left and none can be undropped, and then deletes the group's
+    /// data in the object store, and its members' volumes.
     #[serde(default)]
     pub deletion_policy: DeletionPolicy,
+    /// Whether `deletionPolicy: Delete` purges the dropped databases at once, regardless of their
+    /// `tombstoneRetention`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub purge_dropped: bool,
     /// Whether the deletion of this object, and that of its namespace, is refused.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub delete_protection: bool,

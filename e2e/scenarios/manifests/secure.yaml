@@ -19,6 +19,7 @@ spec:
   tls:
     clients: Required
   deletionPolicy: Delete
+  purgeDropped: true
 ---
 apiVersion: orion-db.dev/v1alpha1
 kind: Database

@@ -24,6 +24,11 @@ where
     let is_going = database.metadata.deletion_timestamp.is_some();
     let actual = actual.known().and_then(Option::as_ref);
     let recorded = recorded_id(database);
+    // An undropped database returns to its object, unless another one has asked for the undrop or has it already.
+    if let Some(actual) = actual.filter(|actual| recorded.is_some_and(|id| actual.former_ids.contains(&id))) {
+        let has_it = |other: &Database| recorded_id(other) == Some(actual.id) || is_made_for(actual, other);
+        return others().into_iter().any(|other| has_it(other.borrow()));
+    }
     let own = match recorded {
         None => actual.map(|actual| actual.id),
         own => own.filter(|_| is_going || database.spec.adopt.is_some()),
@@ -203,6 +208,20 @@ mod tests {
             let wait = [0, 1].map(|one| is_adopted(&all[one], &actual(&id), || &all));
             assert_eq!(wait, [true, false]);
         }
+    }
+
+    #[test]
+    fn an_undropped_database_returns_to_its_object_unless_another_one_has_asked_for_it() {
+        let id = DatabaseId::of_key(&"app".parse().expect("a name"), "2").to_string();
+        let mut undropped = actual(&id);
+        if let Seen::Known(Some(undropped)) = &mut undropped {
+            undropped.former_ids.push(ID.parse().expect("an id"));
+        }
+        let owner = object("1", json!({}), Some(ID));
+        let restorer = object("2", json!({"source": {"restore": {"databaseId": ID}}}), None);
+        assert!(!is_adopted(&owner, &undropped, || [&owner]));
+        assert!(is_adopted(&owner, &undropped, || [&owner, &restorer]));
+        assert!(!is_adopted(&restorer, &undropped, || [&owner, &restorer]));
     }
 
     #[test]

@@ -159,10 +159,11 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// Compares ids, because another database may have taken the name after ours was dropped.
+    /// Compares ids, because another database may have taken the name after ours was dropped. An undropped
+    /// database is still ours.
     pub(super) fn is_ours(&self, actual: &DatabaseInfo) -> bool {
         match self.known_id() {
-            Some(id) => actual.id == id && !self.observed.is_adopted,
+            Some(id) => (actual.id == id || actual.former_ids.contains(&id)) && !self.observed.is_adopted,
             // INVARIANT: an adoption never takes a database from an object that manages it. Tested by
             // `an_existing_database_is_adopted_unless_another_object_owns_it`.
             None => claims(&self.observed.database, actual) && !self.observed.is_adopted,
@@ -175,7 +176,9 @@ impl<'a> Planner<'a> {
     /// `an_object_that_names_another_id_drops_nothing`.
     fn other_id(&self) -> Option<DatabaseId> {
         let named = self.observed.database.spec.adopt.as_ref()?.parse().ok();
-        named.filter(|named| Some(*named) != self.known_id())
+        let actual = self.observed.actual.known().and_then(Option::as_ref);
+        let is_former = actual.is_some_and(|actual| named.is_some_and(|id| actual.former_ids.contains(&id)));
+        named.filter(|named| Some(*named) != self.known_id() && !is_former)
     }
 
     fn keep(&mut self, actual: &DatabaseInfo) {

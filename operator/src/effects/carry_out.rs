@@ -259,7 +259,10 @@ impl Reconciler<'_> {
             return Ok(Outcome::Nothing);
         };
         self.shared.writes.next()?;
-        match leader.end_group(&name).await {
+        let request = orion_api::admin::EndGroup {
+            purge_dropped: self.group.spec.purge_dropped,
+        };
+        match leader.end_group_with(&name, request).await {
             // This includes an object store that denies deletion, and an older release that cannot end
             // groups.
             Err(error @ orion_api::client::Error::Refused { .. })

@@ -185,6 +185,8 @@ impl Shared {
             deleted_at_ms: None,
             purged_at_ms: None,
             not_durable: None,
+            former_ids: Vec::new(),
+            effective_durability: None,
             limits: desired.limits,
             token_keys: TokenKeys::default(),
             read_policy: ReadPolicy::Strong,

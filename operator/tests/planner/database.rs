@@ -45,6 +45,8 @@ pub fn actual(id: &str) -> DatabaseInfo {
         deleted_at_ms: None,
         purged_at_ms: None,
         not_durable: None,
+        former_ids: Vec::new(),
+        effective_durability: None,
         limits: Limits::default(),
         token_keys: TokenKeys::default(),
         read_policy: ReadPolicy::Strong,

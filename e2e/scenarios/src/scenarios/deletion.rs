@@ -132,7 +132,7 @@ async fn another_group(stage: &Stage) -> Result<Duration> {
         .replace("s3://bucket/main", "s3://bucket/second")
         .replace(
             "  allowedNamespaces:",
-            "  deletionPolicy: Delete\n  allowedNamespaces:",
+            "  deletionPolicy: Delete\n  purgeDropped: true\n  allowedNamespaces:",
         )
         .replace("  groupRef:", "  deletionPolicy: Delete\n  groupRef:");
     stage.apply_text(&manifest)?;

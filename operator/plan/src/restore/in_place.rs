@@ -145,9 +145,15 @@ impl Planner<'_> {
             return Err(OriginSeen::Pending("the database is moving".to_owned()));
         }
         let time = request.time.as_ref();
+        let source = self.observed.database.spec.source.as_ref();
         let version = match (request.from_parent, &actual.parent, &self.observed.restore.origin) {
             (false, ..) => request.version.map(|it| Version(it.unsigned_abs())),
             (true, None, _) => return Err(OriginSeen::Invalid("the database is not a branch".to_owned())),
+            // The group cannot tell every tenant of format level 7 from a branch.
+            (true, ..) if source.is_some_and(|source| source.template.is_some()) => {
+                let why = "the database was created from a template, and is no branch that can be reset";
+                return Err(OriginSeen::Invalid(why.to_owned()));
+            }
             (true, _, OriginSeen::Found(origin)) => {
                 version_for(&self.observed.database, origin, time, request.version)
                     .map_err(OriginSeen::Invalid)?

@@ -105,6 +105,7 @@ impl RestoreOutcome {
                 | Code::DatabaseNotFound
                 | Code::DatabaseExists
                 | Code::IdempotencyConflict
+                | Code::ObjectConflict
                 | Code::Quota
                 | Code::Corrupt,
             ) => RestoreOutcome::Refused(message.to_owned()),
@@ -211,6 +212,7 @@ fn request_for(database: &Database, new: CreateDatabase, origin: &Origin) -> Res
         copy: database.spec.source.as_ref().is_some_and(|source| source.copy),
         ttl_ms: None,
         schema_only: false,
+        durability: None,
     })
 }
 

@@ -156,6 +156,7 @@ impl<'a> Planner<'a> {
             group.spec.drain = false;
             group.spec.schedulable = true;
             group.spec.deletion_policy = template.deletion_policy;
+            group.spec.purge_dropped = template.purge_dropped;
             group.spec.delete_protection = template.delete_protection;
         });
     }
@@ -298,6 +299,8 @@ impl<'a> Planner<'a> {
         let why = "it has no database, no dropped database and no standby";
         self.change("ReleaseGroup", member, why.into(), |group| {
             group.spec.deletion_policy = DeletionPolicy::Delete;
+            // The report may predate a drop.
+            group.spec.purge_dropped = false;
             group.spec.delete_protection = false;
             group.spec.failover.standby_groups.clear();
         });
