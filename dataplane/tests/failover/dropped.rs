@@ -5,6 +5,7 @@ use crate::restore::{at, mark, restorable};
 use crate::site::{Root, Site, eventually, name, until, value};
 use orion::auth::{Claims, SigningKey};
 use orion::entry::FORMAT_LEVEL;
+use orion_api::admin::Durability;
 use orion_api::client::{Client, SqlOptions};
 use orion_core::clock::now_ms;
 use rustix::process::Signal;
@@ -104,7 +105,7 @@ async fn a_takeover_keeps_dropped_databases_and_history_until_they_are_purged() 
         eu.db(&format!("drop {database}")).await.expect("dropped");
     }
     assert!(!root.files(&format!("db/{shop}")).is_empty());
-    eu.db("groups end eu").await.expect("ended");
+    eu.db("groups end eu --purge-dropped").await.expect("ended");
     for area in ["db", "archive", "history"] {
         assert_eq!(root.files(area), Vec::<std::path::PathBuf>::new(), "{area}");
     }
@@ -151,6 +152,27 @@ async fn a_drained_group_ends_without_the_loss_of_history_or_dropped_databases()
         site.db(&restore).await.expect("restored");
         site.owns(&format!("{source}-copy"), rows).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn any_group_of_the_server_inherits_the_dropped_databases_and_the_last_one_keeps_them() {
+    let root = Root::new().await;
+    let site = root.site("us").await;
+    site.db("groups create eu").await.expect("created");
+    tokio::join!(raised(&site, "us"), raised(&site, "eu"));
+    site.db("groups set-durability eu archive").await.expect("set");
+    site.db("create shop --group eu").await.expect("created");
+    let table = "CREATE TABLE t (id INTEGER PRIMARY KEY, filler BLOB)";
+    site.sql("shop", table).await.expect("a table");
+    site.insert("shop", 3).await;
+    site.db("drop shop").await.expect("dropped");
+    site.db("groups end eu").await.expect("ended");
+    let refused = site.admin().end_group(&name("us")).await;
+    let refusal = refused.expect_err("it would purge a database").to_string();
+    assert!(refusal.contains("\"shop\""), "{refusal}");
+    site.db("undrop shop").await.expect("undropped");
+    site.owns("shop", 3).await;
+    assert_eq!(site.database("shop").await.durability, Some(Durability::Archive));
 }
 
 #[tokio::test(flavor = "multi_thread")]

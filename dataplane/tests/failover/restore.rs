@@ -333,6 +333,7 @@ async fn a_restore_reaches_back_across_a_recovery_and_into_a_group_on_other_serv
             copy: false,
             ttl_ms: None,
             schema_only: false,
+            durability: None,
         };
         let job = until(
             "it ends",
@@ -357,6 +358,7 @@ async fn a_restore_reaches_back_across_a_recovery_and_into_a_group_on_other_serv
         copy: false,
         ttl_ms: None,
         schema_only: false,
+        durability: None,
     };
     let start = async || eu.admin().restore(&request).await;
     let job = until("it ends", start, |it| it.phase.has_ended()).await;
@@ -393,6 +395,7 @@ async fn a_restore_that_a_crash_ends_leaves_nothing_and_can_be_repeated() {
             copy: false,
             ttl_ms: None,
             schema_only: false,
+            durability: None,
         };
         // The server may die before it answers.
         let _ = site.admin().restore(&request).await;

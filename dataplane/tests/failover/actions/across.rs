@@ -238,6 +238,30 @@ async fn a_drop_waits_for_a_prepared_transaction() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_saga_and_a_lock_go_on_after_an_undrop() {
+    let root = Root::new().await;
+    let site = root.site("us").await;
+    for database in ["x", "y"] {
+        open_account(&site, database, "us").await;
+    }
+    let api = Api::at(site.url(), None);
+    let held = api.ok("POST /x/locks/long", json!({"ttl_ms": 600_000})).await;
+    // This holds the saga at its first step. Its second one is in its home.
+    site.db("block y --writes --reason waiting")
+        .await
+        .expect("blocked");
+    api.ok("PUT /x/sagas/s", saga("s", "x", "y", 7)).await;
+    for command in ["drop x", "undrop x", "unblock y"] {
+        site.db(command).await.expect(command);
+    }
+    api.until("/x/sagas/s", |saga| saga["state"] == "completed").await;
+    assert_eq!(integer(&site, "x", BALANCE).await, 993);
+    api.refused("POST /x/locks/long", "", Code::LockHeld).await;
+    let next = api.ok("POST /x/locks/other", "").await;
+    assert!(next["token"].as_i64() > held["token"].as_i64(), "{next}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_saga_skips_only_a_database_that_was_dropped() {
     let root = Root::new().await;
     let (us, eu) = tokio::join!(root.site("us"), root.site("eu"));

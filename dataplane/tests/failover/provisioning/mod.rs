@@ -1,14 +1,17 @@
 //! A database for each tenant: templates, tokens that the server signs, usage and controls.
 
+mod copies;
 mod rights;
 mod tables;
 mod templates;
+mod undrop;
 mod usage;
 
 use crate::site::{Root, Site, output, until, value};
-use orion_api::admin::{Fleet, Group, TENANT_FORMAT};
+use orion_api::admin::{Fleet, Group};
 use orion_api::client::{Client, Error, SqlOptions};
 use orion_api::{Code, Value};
+use orion_core::entry::FORMAT_LEVEL;
 use orion_session::auth::{Claims, SigningKey};
 use serde_json::json;
 use std::fmt::Debug;
@@ -45,7 +48,7 @@ impl Keys {
             .site_with(group, 1, &settings, Some(self.token(json!({"admin": true}))))
             .await;
         site.until("the group has the format", |it: &Group| {
-            it.format_level >= TENANT_FORMAT
+            it.format_level == FORMAT_LEVEL
         })
         .await;
         site
@@ -53,7 +56,11 @@ impl Keys {
 
     /// Starts two groups as a fleet.
     async fn fleet(&self, root: &Root) -> (Site, Site) {
-        let fleet = "fleet: {name: main, rebalance: 'off', interval_ms: 500}\n";
+        self.fleet_with(root, "").await
+    }
+
+    async fn fleet_with(&self, root: &Root, more: &str) -> (Site, Site) {
+        let fleet = &format!("fleet: {{name: main, rebalance: 'off', interval_ms: 500}}\n{more}");
         let sites = tokio::join!(self.site(root, "a", fleet), self.site(root, "b", fleet));
         for site in [&sites.0, &sites.1] {
             until(

@@ -59,6 +59,7 @@ async fn a_provisioner_reaches_nothing_outside_its_prefix() {
             copy: false,
             ttl_ms: None,
             schema_only: false,
+            durability: None,
         };
         refusal(own.restore(&request).await, AuthForbidden);
     }

@@ -375,6 +375,7 @@ async fn copy(
         copy: false,
         ttl_ms: None,
         schema_only: false,
+        durability: None,
     };
     let (server, began_ms) = (world.server_of(database), now_ms());
     let what = format!("the copy {name} of {database} ({:?})", database.state);
@@ -534,6 +535,7 @@ async fn check_purged(world: &mut World, database: &Database, has_branches: bool
         copy: false,
         ttl_ms: None,
         schema_only: false,
+        durability: None,
     };
     let refused = run_restore(&client, &request)
         .await

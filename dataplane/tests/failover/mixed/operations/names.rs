@@ -69,6 +69,7 @@ async fn restore(world: &mut World, client: &Client, old: &Database, source: Res
         copy: false,
         ttl_ms: None,
         schema_only: false,
+        durability: None,
     };
     let restored = run_restore(client, &request).await;
     restored.unwrap_or_else(|error| panic!("{what} failed: {}", error.message));
