@@ -253,13 +253,14 @@ impl Work {
         }
     }
 
-    /// Returns the opcode and the body of each reply.
-    pub fn execute(&self, context: &mut Context<'_>) -> Result<Vec<u8>> {
+    /// Returns the opcode and the body of each reply. `present` is the time for new values, timestamps and
+    /// lifetimes. The context's time decides what has expired, and lags for a while after a downtime.
+    pub fn execute(&self, context: &mut Context<'_>, present: jiff::Timestamp) -> Result<Vec<u8>> {
         let mut output = Vec::new();
         for job in self.jobs.iter() {
             let result = match job.is_prepared {
                 true => statements::prepare(&job.parts[0].0, &self.keyspace, context),
-                false => statements::run(job, &self.keyspace, context),
+                false => statements::run(job, &self.keyspace, context, present),
             };
             let (opcode, body) = match result {
                 Ok(body) => (RESULT, body),
@@ -313,7 +314,10 @@ impl Procedure for Work {
     }
 
     fn run(&self, transaction: &mut Transaction<'_>) -> std::result::Result<Vec<u8>, Abort> {
-        within(transaction, |context| self.execute(context))
+        let present = jiff::Timestamp::from_millisecond(transaction.clock().likeliest_ms().cast_signed());
+        within(transaction, |context| {
+            self.execute(context, present.unwrap_or_default())
+        })
     }
 }
 

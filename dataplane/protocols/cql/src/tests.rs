@@ -69,9 +69,9 @@ impl Keyspace {
                 keyspace: "k".into(),
                 jobs: [job.clone()].into(),
             };
-            let output = self
-                .database
-                .transact(|host| work.execute(&mut Context::new(host, &Default::default(), self.now)))?;
+            let output = self.database.transact(|host| {
+                work.execute(&mut Context::new(host, &Default::default(), self.now), self.now)
+            })?;
             let reader = &mut Reader(&output[5..]);
             if reader.int()? != 2 {
                 return Ok(String::new());
@@ -264,7 +264,7 @@ fn a_statement_that_was_prepared_for_other_types_is_refused() {
         };
         let (database, now) = (&mut keyspace.database, keyspace.now);
         let output =
-            database.transact(|host| work.execute(&mut Context::new(host, &Default::default(), now)))?;
+            database.transact(|host| work.execute(&mut Context::new(host, &Default::default(), now), now))?;
         match opcode {
             PREPARE => Ok(prepared.add(&job.parts[0].0, None, &output[5..])?[4..22].to_vec()),
             _ => Ok(output),

@@ -23,14 +23,19 @@ use crate::wire::{Metadata, void};
 use orion_graph::{Context, Result};
 use write::Mutation;
 
-/// Returns the body of the job's result.
+/// Returns the body of the job's result. The statements take `present` for the time.
 ///
 /// INVARIANT: unless the job defines a table or an index, it has changed nothing after an error with a
 /// number.
-pub(crate) fn run(job: &Job, keyspace: &str, context: &mut Context<'_>) -> Result<Vec<u8>> {
+pub(crate) fn run(
+    job: &Job,
+    keyspace: &str,
+    context: &mut Context<'_>,
+    present: jiff::Timestamp,
+) -> Result<Vec<u8>> {
     let (mut mutations, mut kind, mut positions) = (Vec::new(), job.batch, 0);
     for (parsed, values) in &job.parts {
-        let mut binder = Binder::new(parsed, values, context.now)?;
+        let mut binder = Binder::new(parsed, values, present)?;
         let writes = match &parsed.statement {
             Statement::Write(write) => std::slice::from_ref(&**write),
             _ if job.batch.is_some() => {
@@ -58,7 +63,7 @@ pub(crate) fn run(job: &Job, keyspace: &str, context: &mut Context<'_>) -> Resul
             let timestamp = job
                 .timestamp
                 .filter(|_| write.condition.is_none())
-                .unwrap_or(context.now.as_microsecond());
+                .unwrap_or(present.as_microsecond());
             let mutation = Mutation::new(write, layout, &mut binder, timestamp, &mut positions)?;
             context.reserve(mutation.bytes())?;
             mutations.push(mutation);

@@ -199,7 +199,7 @@ impl<'a> Selection<'a> {
             Expr::Writetime(position) => life(*position).map(|life| life.0.to_be_bytes().into()),
             Expr::Ttl(position) => life(*position)
                 .and_then(|life| life.1)
-                .map(|end| ((end - self.now.as_second()) as i32).to_be_bytes().into()),
+                .map(|end| ((end - self.now.as_second()).max(0) as i32).to_be_bytes().into()),
             Expr::Call(function, args) => function.call(
                 &args
                     .iter()
