@@ -8,15 +8,19 @@
 //! | `gs://bucket/prefix` | Google Cloud Storage |
 //! | `az://container/prefix` | Azure Blob Storage; the account is a credential, and is not read from the URL |
 
-use super::credentials::{self, CredentialsError};
+use super::credentials::{self, CredentialsError, SigningKey};
 use super::directory::Directory;
 use super::response_check::Checking;
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, S3ConditionalPut};
+use super::signing::{AzureSigner, GoogleSigner, S3Signer};
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, AwsCredential, S3ConditionalPut};
 use object_store::azure::{AzureConfigKey, MicrosoftAzureBuilder};
 use object_store::gcp::{GoogleCloudStorageBuilder, GoogleConfigKey};
 use object_store::memory::InMemory;
 use object_store::prefix::PrefixStore;
-use object_store::{BackoffConfig, Certificate, ClientConfigKey, ClientOptions, ObjectStore, RetryConfig};
+use object_store::{
+    BackoffConfig, Certificate, ClientConfigKey, ClientOptions, ObjectStore, RetryConfig,
+    StaticCredentialProvider,
+};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -366,18 +370,28 @@ pub(super) fn open_s3_over(
                 .with_config(AmazonS3ConfigKey::S3Endpoint, hosted.unwrap_or(server))
         }
     };
-    builder = match &config.credentials {
+    let provider = match &config.credentials {
         Credentials::Environment => {
             let offered = builder.clone().build()?;
-            builder.with_credentials(credentials::of_environment(
+            credentials::of_environment(
                 offered.credentials(),
                 "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
-            ))
+            )
         }
-        Credentials::Directory(directory) => builder.with_credentials(credentials::s3(directory)?),
-        Credentials::Keys { id, secret } => builder.with_access_key_id(id).with_secret_access_key(&secret.0),
+        Credentials::Directory(directory) => credentials::s3(directory)?,
+        Credentials::Keys { id, secret } => Arc::new(StaticCredentialProvider::new(AwsCredential {
+            key_id: credentials::one_line("AWS_ACCESS_KEY_ID", id.clone())?,
+            secret_key: secret.0.clone(),
+            token: None,
+        })),
     };
-    Ok(Arc::new(builder.with_http_connector(checking).build()?))
+    let connector = checking.signed_by(S3Signer(Arc::clone(&provider)));
+    Ok(Arc::new(
+        builder
+            .with_credentials(provider)
+            .with_http_connector(connector)
+            .build()?,
+    ))
 }
 
 /// Returns the server's URL with the bucket in the host name, or `None` if the host is an IP address.
@@ -416,7 +430,22 @@ fn open_google(config: &Config, checking: Checking) -> Result<Arc<dyn ObjectStor
         Credentials::Directory(directory) => builder.with_credentials(credentials::google(directory)?),
         Credentials::Keys { .. } => return Err(config.incomplete("a service account key file")),
     };
-    Ok(Arc::new(builder.with_http_connector(checking).build()?))
+    let connector = checking.signed_by(GoogleSigner::new(google_key(&builder, &config.credentials)));
+    Ok(Arc::new(builder.with_http_connector(connector).build()?))
+}
+
+/// The service account's key, from where the client takes it.
+fn google_key(builder: &GoogleCloudStorageBuilder, credentials: &Credentials) -> SigningKey {
+    use GoogleConfigKey::{ApplicationCredentials, ServiceAccount, ServiceAccountKey};
+    if let Credentials::Directory(directory) = credentials {
+        return SigningKey::File(directory.join("GOOGLE_SERVICE_ACCOUNT_KEY"));
+    }
+    if let Some(key) = builder.get_config_value(&ServiceAccountKey) {
+        return SigningKey::Text(Secret(key));
+    }
+    let mut paths = [ServiceAccount, ApplicationCredentials].into_iter();
+    let path = paths.find_map(|key| builder.get_config_value(&key));
+    path.map_or(SigningKey::Absent, |path| SigningKey::File(path.into()))
 }
 
 fn open_azure(config: &Config, checking: Checking) -> Result<Arc<dyn ObjectStore>, ConfigError> {
@@ -453,7 +482,21 @@ fn open_azure(config: &Config, checking: Checking) -> Result<Arc<dyn ObjectStore
         }
         Credentials::Keys { id, secret } => builder.with_account(id).with_access_key(&secret.0),
     };
-    Ok(Arc::new(builder.with_http_connector(checking).build()?))
+    let key = match (
+        &config.credentials,
+        builder.get_config_value(&AzureConfigKey::AccessKey),
+    ) {
+        (Credentials::Directory(directory), _) => {
+            SigningKey::File(directory.join("AZURE_STORAGE_ACCOUNT_KEY"))
+        }
+        (_, Some(key)) => SigningKey::Text(Secret(key)),
+        (_, None) => SigningKey::Absent,
+    };
+    Ok(Arc::new(
+        builder
+            .with_http_connector(checking.signed_by(AzureSigner(key)))
+            .build()?,
+    ))
 }
 
 fn below_prefix(objects: Arc<dyn ObjectStore>, url: &Url) -> Result<Arc<dyn ObjectStore>, ConfigError> {

@@ -3,6 +3,7 @@
 //! A file counts as changed when its modification time or length changes. This costs one `stat` per file and
 //! request, which is small compared with a network request.
 
+use super::Secret;
 use async_trait::async_trait;
 use object_store::CredentialProvider;
 use object_store::aws::{AwsCredential, AwsCredentialProvider};
@@ -94,6 +95,26 @@ pub(super) fn google(directory: &Path) -> Result<GcpCredentialProvider, Credenti
             .map_err(|error| malformed(directory, error))?;
         Ok(client.credentials().clone())
     })?)))
+}
+
+/// Where a secret is, for [signing](super::signing). The client does not give its own copy away.
+#[derive(Debug)]
+pub(super) enum SigningKey {
+    /// The node has none, as with a workload identity.
+    Absent,
+    Text(Secret),
+    /// It is read on each use, because it may be rotated.
+    File(PathBuf),
+}
+
+impl SigningKey {
+    pub(super) fn read(&self) -> Option<String> {
+        match self {
+            SigningKey::Absent => None,
+            SigningKey::Text(secret) => Some(secret.0.clone()),
+            SigningKey::File(path) => Some(orion_api::text::read(path).ok()?.trim().to_owned()),
+        }
+    }
 }
 
 type Load<T> = fn(&Path) -> Result<T, CredentialsError>;

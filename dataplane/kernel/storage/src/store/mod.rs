@@ -22,6 +22,7 @@ mod put_if_absent;
 mod redact;
 mod response_check;
 mod rewrites;
+mod signing;
 mod uploads;
 
 use bytes::Bytes;

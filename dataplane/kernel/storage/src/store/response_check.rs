@@ -1,8 +1,8 @@
 //! Checks that HTTP responses really come from the object store. The `object_store` crate relies on the
 //! status alone. It treats any 404 as a missing object, and any 200 as a list, which is empty if the body is
 //! not a list. [`Checking`] creates HTTP clients that turn such responses into errors ([`Doubt`]). The
-//! clients also pass the `Date` of each response to the node's second clock, which therefore costs no
-//! request.
+//! clients also pass the `Date` of each response to the node's clock, which therefore learns the store's
+//! time without a request.
 //!
 //! INVARIANT: only the store itself can report that an object is missing, or what a prefix contains. A
 //! briefly missing bucket or a proxy's own page counts as an outage. Trusting them could stop nodes, leave
@@ -16,6 +16,7 @@
 //! <https://learn.microsoft.com/rest/api/storageservices/blob-service-error-codes>.
 
 use super::rewrites::REWRITE_INTERVAL;
+use super::signing::{Signer, Signing};
 use async_trait::async_trait;
 use chrono::DateTime;
 use http::header::{CONTENT_TYPE, DATE};
@@ -26,6 +27,7 @@ use object_store::client::{
     ReqwestConnector,
 };
 use orion_core::checked_clock::CheckedClock;
+use std::sync::Arc;
 
 /// Why a response is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -60,12 +62,30 @@ impl From<Doubt> for HttpError {
 #[derive(Debug, Default)]
 pub(super) struct Checking(pub(super) CheckedClock);
 
-impl HttpConnector for Checking {
+impl Checking {
+    /// The connector for a store whose requests `signer` can sign again.
+    pub(super) fn signed_by(self, signer: impl Signer + 'static) -> impl HttpConnector {
+        Connector {
+            clock: self.0,
+            signer: Arc::new(signer),
+        }
+    }
+}
+
+#[derive(Debug)]
+struct Connector {
+    clock: CheckedClock,
+    signer: Arc<dyn Signer>,
+}
+
+impl HttpConnector for Connector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
-        Ok(HttpClient::new(Checked {
+        let checked = HttpClient::new(Checked {
             client: ReqwestConnector::default().connect(options)?,
-            clock: self.0.clone(),
-        }))
+            clock: self.clock.clone(),
+        });
+        let signing = Signing::new(checked, Arc::clone(&self.signer), self.clock.clone());
+        Ok(HttpClient::new(signing))
     }
 }
 
