@@ -4,10 +4,12 @@ ORION_BIN=$PWD/target/release/orion python3 tests/functions/fleet_figures.py gro
 ORION_BIN=$PWD/target/release/orion python3 tests/functions/fleet_figures.py fleet 100000
 ORION_BIN=$PWD/target/release/orion python3 tests/functions/fleet_figures.py idle 8
 ORION_BIN=$PWD/target/release/orion python3 tests/functions/fleet_figures.py migrations 100000
+ORION_BIN=$PWD/target/release/orion python3 tests/functions/fleet_figures.py durability 64
 
 `group` runs three members and a standby on an S3 mock. `fleet` runs ten single-node groups of that size, and needs
 about 14 GB of memory. `idle` counts the requests of so many idle groups with standbys, for docs/start/production.md.
 `migrations` rehearses and migrates a group of three with the default page cache, and lists its databases.
+`durability` compares `quorum` with `archive` for one writer and for so many, for docs/operate/failover.md.
 The client is minimal, because it shares the cores with the servers.
 """
 
@@ -327,9 +329,47 @@ async def idle(stack, count):
             await asyncio.gather(asyncio.sleep(1), *asked)
 
 
+async def latencies(node, name, writers, seconds=3):
+    """The time of each insert, while so many connections send one after another."""
+    times, end = [], time.monotonic() + seconds
+
+    async def write():
+        with contextlib.closing(Connection(node)) as connection:
+            while (began := time.monotonic()) < end:
+                await connection.sql(name, "INSERT INTO t (text) VALUES ('text')")
+                times.append(time.monotonic() - began)
+
+    await asyncio.gather(*(write() for _ in range(writers)))
+    return times
+
+
+async def durability(stack, count):
+    bucket, levels = Bucket(), ["quorum", "archive"]
+    node = Node(stack, "us", object_store=await bucket.start(stack.enter_context(tempfile.TemporaryDirectory())))
+    await node.begin()
+    await node.run("group", "set-failover", "us", "--standby-targets", "eu", "--automatic")
+    for level in levels:
+        await node.once(Connection.create, level)
+    await node.run("db", "set-policy", "quorum", "--durability", "quorum")
+    bucket.delay, rounds, seconds = STORE_DELAY, 3, 3
+    for writers in [1, count]:
+        times, puts = {level: [] for level in levels}, collections.Counter()
+        # The levels take turns, so that both meet the same load of the machine.
+        for level in levels * rounds:
+            before = await node.metric("orion_archive_objects_total")
+            times[level] += await latencies(node, level, writers, seconds)
+            puts[level] += await node.metric("orion_archive_objects_total") - before
+        for level in levels:
+            median, rate, objects = statistics.median(times[level]), len(times[level]), puts[level]
+            figures = f"{median * 1000:.1f} ms, {rate / rounds / seconds:.0f} inserts/s, {objects / rounds / seconds:.0f} PUTs/s"
+            report(f"{writers} at {level}", figures)
+        report(f"{writers}, inserts at archive for one at quorum", f"{len(times['archive']) / len(times['quorum']):.2f}")
+
+
 async def main(run, count):
+    runs = {"group": group, "fleet": fleet, "idle": idle, "migrations": migrations, "durability": durability}
     with contextlib.ExitStack() as stack:
-        await {"group": group, "fleet": fleet, "idle": idle, "migrations": migrations}[run](stack, int(count))
+        await runs[run](stack, int(count))
 
 
 if __name__ == "__main__":

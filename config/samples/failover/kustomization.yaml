@@ -1,5 +1,6 @@
 # The sample two-groups with automatic failover. If the group main is silent for 30 s, the group eu takes over
-# its databases. To promote by hand instead, remove `automatic` below, and when main is dead run:
+# its databases with every acknowledged write, because each write waits for the bucket. To promote by hand
+# instead, remove `automatic` below, and when main is dead run:
 #   kubectl apply -f config/samples/failover/promote.yaml
 resources: [../two-groups]
 patches:

@@ -15,6 +15,7 @@ spec:
         requireScope: true
       tokens:
       - {name: admin, role: Admin, secretName: shop-admin}
+      # A takeover loses no acknowledged write, because each write waits for the bucket.
       failover:
         automatic: true
       memberSets:

@@ -196,7 +196,8 @@ pub struct ReplicationGroupSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replace_unreachable_after: Option<crate::Duration>,
     /// Where a write must be before it is acknowledged, for databases without a durability of their own.
-    /// Omit it to leave the setting as it is, which is Quorum at first.
+    /// Omit it to leave the setting as it is. At first that is Archive with `failover.automatic`, and Quorum
+    /// without.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub durability: Option<Durability>,
     /// Raft's timings, by the distance between the voters. Omit it to leave them as they are, which is Region

@@ -2,7 +2,7 @@
 
 use crate::site::{Root, eventually, name, until, value};
 use orion_api::Value;
-use orion_api::admin::{Group, OperationStatus, ProblemKind, StandbyState};
+use orion_api::admin::{Durability, Group, OperationStatus, ProblemKind, StandbyState};
 use orion_api::client::SqlOptions;
 use orion_api::hrana::ReadPolicy;
 use std::time::{Duration, Instant};
@@ -58,6 +58,49 @@ async fn the_first_healthy_standby_takes_over_and_the_old_group_becomes_its_stan
     us.took_over().await;
     us.owns("app", 21).await;
     assert_eq!(first.until("it answers", |_| true).await.takeovers, []);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn automatic_failover_loses_no_acknowledged_write_by_default() {
+    let root = Root::new().await;
+    // Only a write that waits for the archive gets there.
+    let lazy = "archive: {interval_ms: 60000}\n";
+    let (mut us, eu) = tokio::join!(root.site_with("us", 1, lazy, None), root.site("eu"));
+    for database in ["app", "leaving"] {
+        us.create(database, 1).await;
+    }
+    us.fail_over_to(&[&eu], PROMOTE_AFTER_MS).await;
+    let moved = us.db(&format!("move leaving {}", crate::roots::to(&eu))).await;
+    moved.expect("a group without automatic failover needs no `archive`");
+    us.create("late", 1).await;
+    for _ in 0..20 {
+        us.insert("app", 1).await;
+    }
+    us.kill();
+    assert!(eu.took_over().await.automatic);
+    eu.owns("app", 21).await;
+    eu.owns("late", 1).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_named_level_outlasts_changes_of_automatic_failover() {
+    let root = Root::new().await;
+    let us = root.site("us").await;
+    for (command, level) in [
+        (
+            "set-failover us --standby-targets eu --automatic",
+            Durability::Archive,
+        ),
+        ("set-failover us --automatic=false", Durability::Quorum),
+        ("set-durability us quorum", Durability::Quorum),
+        ("set-failover us --automatic", Durability::Quorum),
+        ("set-durability us archive", Durability::Archive),
+        ("set-failover us --automatic=false", Durability::Archive),
+    ] {
+        us.db(&format!("groups {command}")).await.expect(command);
+        let settings = us.until("it answers", |_| true).await.placement;
+        assert_eq!(settings.expect("settings").durability, level, "{command}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -130,7 +173,7 @@ async fn turning_failover_off_counts_only_when_it_is_archived() {
     us.create("app", 1).await;
     us.fail_over_to(&[&eu], 60_000).await;
     eu.kill();
-    us.cut_off();
+    us.store.fail_those_with(Some("PUT "));
     us.db("groups set-failover us --automatic=false")
         .await
         .expect("the lease is still held");
@@ -142,7 +185,7 @@ async fn turning_failover_off_counts_only_when_it_is_archived() {
     us.sql("app", "SELECT 1")
         .await
         .expect_err("a restart changes nothing");
-    us.reconnect();
+    us.store.fail_those_with(None);
     eventually("the change is archived", async || us.sql("app", "SELECT 1").await).await;
     us.cut_off();
     us.owns("app", 1).await;
@@ -204,7 +247,7 @@ async fn automatic_failover_waits_for_a_person_if_the_archive_is_damaged() {
 /// Measures a failover: ten databases under load, and a source that is killed.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
-async fn a_failover_of_ten_databases_loses_only_the_last_writes() {
+async fn a_failover_of_ten_databases_loses_no_write() {
     const PROMOTE_AFTER_MS: u64 = 10_000;
     let root = Root::new().await;
     let (mut us, eu) = tokio::join!(
@@ -249,17 +292,15 @@ async fn a_failover_of_ten_databases_loses_only_the_last_writes() {
     };
     let (clients, died_at) = tokio::join!(futures::future::join_all(names.iter().map(client)), death);
     let resumed = Vec::from_iter(clients.iter().map(|(at, _)| *at - died_at));
-    let lost = clients
-        .iter()
-        .filter_map(|(_, at)| Some(died_at - (*at)?))
-        .max()
-        .unwrap_or_default();
     println!(
-        "next write after {:?} to {:?}; {lost:?} of writes lost",
+        "next write after {:?} to {:?}",
         resumed.iter().min(),
         resumed.iter().max()
     );
-    assert!(lost < Duration::from_millis(PROMOTE_AFTER_MS), "{lost:?}");
+    assert!(
+        clients.iter().all(|(_, first_lost)| first_lost.is_none()),
+        "{clients:?}"
+    );
     assert_eq!(
         eu.admin().get_group(&name("eu")).await.expect("known").databases,
         10

@@ -8,6 +8,7 @@
 //! 2. Every append that the source acknowledged before the reported `complete_until_ms` has survived.
 //! 3. The source acknowledged nothing later than one lease length after that time.
 //! 4. Apart from that window, the history is linearizable across both groups.
+//! 5. Nothing at all is lost, unless the round has named the durability `quorum`.
 
 use crate::s3::FaultRates;
 use crate::site::{Root, Site, eventually};
@@ -214,6 +215,10 @@ async fn round(seed: u64) {
     us.create("app", 0).await;
     let create = "CREATE TABLE lists (at INTEGER PRIMARY KEY, list INTEGER, element INTEGER)";
     us.sql("app", create).await.expect("a table");
+    let is_lossy = rng.random_bool(0.5);
+    if is_lossy {
+        us.db("groups set-durability us quorum").await.expect("set");
+    }
     us.fail_over_to(&[&eu], PROMOTE_AFTER_MS).await;
 
     let recorder = Recorder::default();
@@ -266,6 +271,7 @@ async fn round(seed: u64) {
     .rows;
     let complete_until_ms = takeover.complete_until_ms.expect("it is known");
     let lost = recorder.check(Duration::from_millis(complete_until_ms), &rows);
+    assert!(is_lossy || lost == 0, "{lost} appends were lost");
     println!(
         "seed {seed}: {} rows, {lost} lost, after {} ms",
         rows.len(),

@@ -155,6 +155,7 @@ async fn a_revision_lasts_through_a_move_and_ends_with_its_history() {
     assert!(replica.file[PAGE_BYTES..] == first.file[PAGE_BYTES..]);
 
     // The takeover loses a write that the replica has, and uses its version again.
+    a.db("groups set-durability a quorum").await.expect("set");
     fail_over(&b, "a", "b").await;
     a.cut_off();
     a.sql("app", "DELETE FROM t WHERE id = 5000")

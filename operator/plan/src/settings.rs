@@ -7,8 +7,8 @@ use crate::obstacle::Obstacle;
 use crate::time::length_ms;
 use orion_api::GroupName;
 use orion_api::admin::{
-    ChangePlacement, DISTANCE_FORMAT, Durability, FAILOVER_MS_MIN, FailoverSettings, GroupPlacement,
-    PlacementMode, Timings,
+    ChangePlacement, DISTANCE_FORMAT, Durability, DurabilityOrigin, FAILOVER_MS_MIN, FailoverSettings,
+    GroupPlacement, PlacementMode, Timings,
 };
 use orion_crds::ReplicationGroup;
 use orion_crds::group::{self, Mode};
@@ -88,7 +88,10 @@ pub fn plan_settings(
             failover.between_roots = false;
         }
         let durability = spec.durability.filter(|_| has_distance_format(group));
-        let durability = durability.and_then(|level| changed(wire_durability(level), &settings.durability));
+        // A level that the group has only by default would end with automatic failover.
+        let is_default = settings.durability_origin == Some(DurabilityOrigin::Failover);
+        let durability = durability.map(wire_durability);
+        let durability = durability.filter(|level| *level != settings.durability || is_default);
         let region = spec.home.as_ref().map(|home| home.region.clone());
         let standby_for = around.standby_for.clone();
         // A later recovery by the same manifest needs them to tell a lost group from an idle one.

@@ -129,6 +129,24 @@ fn a_replaced_group_gives_up_its_databases_only_with_the_annotation() {
 }
 
 #[test]
+fn a_level_in_the_spec_replaces_the_default_of_automatic_failover() {
+    let mut settings = GroupPlacement::default();
+    settings.failover.automatic = true;
+    let settings = settings.with_default_durability();
+    let sent = |spec: Value, settings: &GroupPlacement| {
+        let planned = plan_settings(&object(spec), Some(settings), &Surroundings::default());
+        planned.change.and_then(|change| change.durability)
+    };
+    assert_eq!(sent(json!({}), &settings), None);
+    for (word, level) in [("Quorum", Durability::Quorum), ("Archive", Durability::Archive)] {
+        assert_eq!(sent(json!({"durability": word}), &settings), Some(level));
+        let mut named = settings.clone();
+        named.set_durability(Some(level));
+        assert_eq!(sent(json!({"durability": word}), &named), None);
+    }
+}
+
+#[test]
 fn the_durability_applies_at_once_and_the_witness_holds_up_no_other_setting() {
     let spec = |promote_after: &str| {
         object(

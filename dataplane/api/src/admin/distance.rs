@@ -122,10 +122,20 @@ impl Durability {
         }
     }
 
-    /// Whether this is the default level.
+    /// Whether this is the lowest level.
     pub fn is_quorum(&self) -> bool {
         *self == Durability::Quorum
     }
+}
+
+/// Why a group has its durability.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum DurabilityOrigin {
+    /// An administrator has named the level.
+    Named,
+    /// It is the default of automatic failover, and ends with that.
+    Failover,
 }
 
 /// The durability that a group gives to a database that moves there.
@@ -140,7 +150,7 @@ pub struct OfferedDurability {
 /// The durability of a database that is about to move.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct NeededDurability {
-    /// The level in force.
+    /// The level that was named for the database or its group.
     pub level: Durability,
     /// Whether that is the database's own setting, which moves with it, and not its group's.
     pub is_own: bool,
@@ -156,6 +166,39 @@ impl NeededDurability {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::admin::GroupPlacement;
+
+    #[test]
+    fn automatic_failover_gives_archive_to_a_group_without_a_named_level() {
+        for (stored, with_failover, without) in [
+            ("", Durability::Archive, Durability::Quorum),
+            (
+                r#","durability":"archive""#,
+                Durability::Archive,
+                Durability::Archive,
+            ),
+            (
+                r#","durability":"standby""#,
+                Durability::Standby,
+                Durability::Standby,
+            ),
+            (
+                r#","durability_origin":"named""#,
+                Durability::Quorum,
+                Durability::Quorum,
+            ),
+        ] {
+            let read = |json: &str| {
+                let settings: GroupPlacement = serde_json::from_str(json).expect("settings");
+                settings.with_default_durability()
+            };
+            let settings = read(&format!(r#"{{"failover":{{"automatic":true}}{stored}}}"#));
+            assert_eq!(settings.durability, with_failover, "{stored}");
+            let mut settings = read(&serde_json::to_string(&settings).expect("JSON"));
+            settings.failover.automatic = false;
+            assert_eq!(settings.with_default_durability().durability, without, "{stored}");
+        }
+    }
 
     #[test]
     fn presets_are_valid_and_unsafe_timings_are_refused_by_name() {

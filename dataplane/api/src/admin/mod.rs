@@ -36,7 +36,9 @@ pub use database::{
 };
 #[allow(deprecated, reason = "re-exports the former names")]
 pub use deprecated::{Trouble, TroubleKind};
-pub use distance::{DISTANCE_FORMAT, Durability, NeededDurability, OfferedDurability, Timings};
+pub use distance::{
+    DISTANCE_FORMAT, Durability, DurabilityOrigin, NeededDurability, OfferedDurability, Timings,
+};
 pub use erasure::{Erasure, Remainder, RemainderKind};
 pub use fleet::{
     ChangePin, DatabaseLoad, Explanation, FLEET_FORMAT, Fleet, FleetGroup, LOCAL_HEADER, PlacementCause,

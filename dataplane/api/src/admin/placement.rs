@@ -1,6 +1,6 @@
 //! Placement settings of a group, groups that are created at run time, and the location of nodes.
 
-use super::{Durability, FailoverSettings, Role, Timings};
+use super::{Durability, DurabilityOrigin, FailoverSettings, Role, Timings};
 use crate::{GroupName, NodeId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -52,6 +52,40 @@ pub struct GroupPlacement {
     /// The durability of databases that have none of their own. Absent means `quorum`.
     #[serde(skip_serializing_if = "Durability::is_quorum")]
     pub durability: Durability,
+    /// Why the group has that durability. Absent for the default `quorum`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub durability_origin: Option<DurabilityOrigin>,
+}
+
+impl GroupPlacement {
+    /// The durability that an administrator has named for the group, if any.
+    pub fn named_durability(&self) -> Option<Durability> {
+        match self.durability_origin {
+            Some(DurabilityOrigin::Named) => Some(self.durability),
+            Some(DurabilityOrigin::Failover) => None,
+            // Below format level 8, settings may lack the origin. They cannot tell a named `quorum` then.
+            None => Some(self.durability).filter(|level| !level.is_quorum()),
+        }
+    }
+
+    /// Sets the durability to the `named` level, or else to the default of the failover settings.
+    ///
+    /// INVARIANT: a takeover that nobody has ordered loses no acknowledged write, unless `quorum` was named.
+    /// Tested by `automatic_failover_loses_no_acknowledged_write_by_default`.
+    pub fn set_durability(&mut self, named: Option<Durability>) {
+        (self.durability, self.durability_origin) = match named {
+            Some(level) => (level, Some(DurabilityOrigin::Named)),
+            None if self.failover.automatic => (Durability::Archive, Some(DurabilityOrigin::Failover)),
+            None => (Durability::Quorum, None),
+        };
+    }
+
+    /// The same settings, with the default durability that their failover settings imply.
+    #[must_use]
+    pub fn with_default_durability(mut self) -> GroupPlacement {
+        self.set_durability(self.named_durability());
+        self
+    }
 }
 
 impl Default for GroupPlacement {
@@ -70,6 +104,7 @@ impl Default for GroupPlacement {
             priorities: BTreeMap::new(),
             timings: Timings::default(),
             durability: Durability::default(),
+            durability_origin: None,
         }
     }
 }
@@ -115,7 +150,8 @@ pub struct ChangePlacement {
     /// Replaces the Raft timings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timings: Option<Timings>,
-    /// The durability of databases that have none of their own.
+    /// The durability of databases that have none of their own. Until one is named, it is `archive` with
+    /// automatic failover, and `quorum` without.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub durability: Option<Durability>,
     /// Accepts a `durability` that the group cannot provide yet. Writes are refused until it can.

@@ -24,6 +24,7 @@ pub const STANDBY_SOURCES_MAX: usize = 32;
 pub struct FailoverSettings {
     /// Whether the first healthy group of `standby_targets` takes over by itself. The group then needs a
     /// lease in the object store, and serves neither writes nor strong reads during an outage of the store.
+    /// Its durability is `archive` unless another one was named, so a takeover loses no acknowledged write.
     pub automatic: bool,
     /// How long the group's log archive must stay unchanged before a standby takes over.
     pub promote_after_ms: u64,
@@ -32,7 +33,7 @@ pub struct FailoverSettings {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_staleness_ms: Option<u64>,
     /// Whether automatic failover goes to the group's standby in another root instead. The lease then comes
-    /// from the witness or from that standby, and the group outlasts a short outage of its own store.
+    /// from the witness or from that standby, and strong reads outlast an outage of the group's own store.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub between_roots: bool,
 }

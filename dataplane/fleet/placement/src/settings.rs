@@ -20,11 +20,12 @@ impl Placement {
         apply(change, &mut after);
         check(&hosted, &after).map_err(|message| Error::new(Code::InvalidRequest, message))?;
         let before = hosted.placement();
-        if (after.timings, after.durability) != (before.timings, before.durability) {
+        let names_other_level = change.durability.is_some_and(|level| level != before.durability);
+        if after.timings != before.timings || (names_other_level && !after.durability.is_quorum()) {
             (hosted.check_format("a change of the timings or the durability", DISTANCE_FORMAT))
                 .map_err(|why| failed(&hosted, why))?;
         }
-        if after.durability != before.durability && !change.force_durability {
+        if names_other_level && !change.force_durability {
             (hosted.check_durability(after.durability)).map_err(|why| failed(&hosted, why))?;
         }
         self.check_witness(&hosted, &after).await?;
@@ -56,7 +57,7 @@ fn apply(change: &ChangePlacement, placement: &mut GroupPlacement) {
     set(&mut placement.heartbeats, change.heartbeats.as_ref());
     set(&mut placement.mode, change.mode.as_ref());
     set(&mut placement.timings, change.timings.as_ref());
-    set(&mut placement.durability, change.durability.as_ref());
+    placement.set_durability(change.durability.or(placement.named_durability()));
     set(&mut placement.tenant_window_ms, change.tenant_window_ms.as_ref());
     if let Some(region) = &change.home_region {
         placement.home_region = Some(region.clone()).filter(|region| !region.is_empty());

@@ -47,6 +47,7 @@ pub(in crate::cli) enum Command {
         election_timeout_ms: Option<u64>,
     },
     /// Set where a write must be before it is acknowledged, for databases without a durability of their own.
+    /// Until then, that is archive with automatic failover, and quorum without.
     SetDurability {
         /// The name of the group.
         name: GroupName,
@@ -77,8 +78,8 @@ pub(in crate::cli) struct Failover {
     /// The groups on other servers that this group is a standby for, comma-separated. Without a value, none.
     #[arg(long, value_delimiter = ',', num_args = 0..=1, value_name = "GROUPS")]
     standby_for: Option<Vec<GroupName>>,
-    /// Whether a standby takes over by itself. With a standby in the same root, the group then stops during an
-    /// outage of the object store.
+    /// Whether a standby takes over by itself. The durability is then archive unless you set another, so
+    /// writes wait for the object store. With a standby in the same root, the group stops during its outage.
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     automatic: Option<bool>,
     /// Whether automatic failover goes to the standby in another root, with a lease from the witness

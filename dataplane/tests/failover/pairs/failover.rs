@@ -81,8 +81,38 @@ async fn a_cloud_that_dies_with_its_bucket_loses_no_write_at_standby_durability(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_takeover_between_roots_loses_no_write_by_default() {
+    let mut pair = Pair::witnessed(nodes()).await;
+    let recorder = under_load(&mut pair, async |pair, _| {
+        pair.us.destroy();
+        assert!(pair.dr.took_over().await.automatic);
+    });
+    recorder.await.check_as_one(&rows(&pair.dr).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_standby_that_lacks_writes_from_before_automatic_failover_waits_for_a_person() {
+    let mut pair = Pair::start((1, 1), |_| String::new()).await;
+    pair.us.create("app", 1).await;
+    follow(&pair.us, &pair.dr, "").await;
+    // The standby hears of this database, but cannot store its copy.
+    pair.dr.store.fail_those_with(Some("/db/"));
+    pair.us.create("late", 3000).await;
+    let set = format!("groups set-failover us --automatic --promote-after-ms {PROMOTE_AFTER_MS}");
+    eventually("automatic failover begins", async || pair.us.db(&set).await).await;
+    sleep(Duration::from_millis(1500)).await;
+    pair.us.kill();
+    let waits = |group: &orion_api::admin::Group| {
+        let mut errors = group.following.iter().flat_map(|source| &source.error);
+        errors.any(|error| error.contains("from before automatic failover began"))
+    };
+    assert_eq!(pair.dr.until("it waits", waits).await.takeovers, []);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_cloud_that_dies_loses_only_the_reported_window_at_quorum_durability() {
     let mut pair = Pair::witnessed(nodes()).await;
+    pair.us.db("groups set-durability us quorum").await.expect("set");
     let recorder = under_load(&mut pair, async |pair, _| {
         pair.us.destroy();
         pair.dr.took_over().await;
@@ -233,6 +263,7 @@ async fn a_database_that_is_leaving_is_taken_over_only_by_force() {
 #[ignore = "long"]
 async fn a_replaced_source_becomes_the_standby_and_gets_its_databases_back() {
     let mut pair = Pair::witnessed(nodes()).await;
+    pair.us.db("groups set-durability us quorum").await.expect("set");
     pair.us.create("second", 20).await;
     caught_up(&pair.dr).await;
     // The standby never sees this row.

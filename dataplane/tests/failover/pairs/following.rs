@@ -157,6 +157,7 @@ async fn a_standby_follows_every_kind_of_change_and_keeps_it_encrypted() {
 #[ignore = "long"]
 async fn a_damaged_copy_stops_a_takeover_and_is_copied_again() {
     let mut pair = Pair::witnessed((1, 1)).await;
+    pair.us.db("groups set-durability us quorum").await.expect("set");
     // The standby checks a copy soon after it is made, so the damage must come at once.
     pair.dr.kill();
     pair.us.create("large", 3000).await;

@@ -9,9 +9,6 @@ use std::time::{Duration, Instant};
 
 const NAMESPACE: &str = "failover";
 
-/// Writes that were acknowledged this long before the loss must survive it.
-const ARCHIVED_WITHIN: Duration = Duration::from_secs(3);
-
 /// The sample `failover`. It needs only the operator.
 pub async fn an_application_outlasts_the_loss_of_its_group(stage: &Stage) -> Result<String> {
     let sample = &Sample {
@@ -30,8 +27,7 @@ pub async fn an_application_outlasts_the_loss_of_its_group(stage: &Stage) -> Res
     sample.kubectl("wait --for=condition=FailoverReady rg/main --timeout=60s")?;
     sample.kubectl("wait --for=condition=StandbysFresh db/appdb --timeout=60s")?;
     let (url, token) = (sample.secret("LIBSQL_URL").await?, sample.secret("token").await?);
-    let archived = sample.count("main", "true").await?;
-    tokio::time::sleep(ARCHIVED_WITHIN).await;
+    let acknowledged = sample.count("main", "true").await?;
 
     let lost = Instant::now();
     sample.kubectl("delete pvc,pod -l orion-db.dev/group=main --wait=false --grace-period=0 --force")?;
@@ -43,9 +39,9 @@ pub async fn an_application_outlasts_the_loss_of_its_group(stage: &Stage) -> Res
         .execute(Statement::new("DELETE FROM stop"), &SqlOptions::default())
         .await?;
     let kept = sample
-        .count("eu", &format!("rowid <= {archived} AND number = rowid - 1"))
+        .count("eu", &format!("rowid <= {acknowledged} AND number = rowid - 1"))
         .await?;
-    ensure!(kept == archived, "{kept} of {archived} rows are left");
+    ensure!(kept == acknowledged, "{kept} of {acknowledged} rows are left");
     writes_in(sample, "eu").await?;
     ensure!(
         sample.secret("LIBSQL_URL").await? == url,

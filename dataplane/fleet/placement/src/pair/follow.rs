@@ -215,10 +215,13 @@ impl Poller<'_> {
                 .following()
                 .ok_or(StepError::State("the source was removed"))
         };
-        if following()?.group != described {
+        let before = following()?;
+        let covered_from_ms = before.next_covered_from(&described, reply.at_ms);
+        if before.group != described || before.covered_from_ms != covered_from_ms {
             let _one = self.placement.reserving.lock().await;
             let next = Following {
                 group: described,
+                covered_from_ms,
                 ..(*following()?).clone()
             };
             group.set_setting(None, "", Some(&next)).await?;

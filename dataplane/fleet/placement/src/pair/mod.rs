@@ -251,7 +251,7 @@ impl Placement {
                            force the removal only if the standby is gone for good";
             return Err(Error::new(Code::Unavailable, message));
         }
-        unpair(&hosted, settings.durability)
+        unpair(&hosted, settings.named_durability())
             .await
             .map_err(|why| failed(&hosted, why))
     }
@@ -335,8 +335,11 @@ impl Placement {
                  you need, and then make it the standby of \"{group}\" with --discard"
             )));
         }
+        let before = catalog.following().filter(|_| !is_new);
         let following = Following {
             pair: request.pair,
+            // The next reply of the source has its time.
+            covered_from_ms: before.map_or(0, |before| before.next_covered_from(&described.group, u64::MAX)),
             source: request.source.clone(),
             other_urls: request.other_source_urls.clone(),
             group: described.group,
@@ -449,14 +452,14 @@ impl Placement {
     }
 }
 
-/// Removes a source's pairing and automatic failover, and leaves the group with this durability. It needs no
-/// lease.
-async fn unpair(hosted: &Hosted, durability: Durability) -> Result<(), group::Error> {
+/// Removes a source's pairing and automatic failover, and leaves the group with this named durability. It
+/// needs no lease.
+async fn unpair(hosted: &Hosted, durability: Option<Durability>) -> Result<(), group::Error> {
     let (group, mut settings) = (&hosted.group, hosted.placement());
     if settings.failover.between_roots {
         (settings.failover.automatic, settings.failover.between_roots) = (false, false);
     }
-    settings.durability = durability;
+    settings.set_durability(durability);
     if settings != hosted.placement() {
         group.set_setting(None, "", Some(&settings)).await?;
     }

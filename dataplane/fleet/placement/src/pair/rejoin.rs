@@ -37,8 +37,8 @@ pub(super) async fn discard(placement: &Placement, hosted: &Hosted) -> Result<()
                 .map(|it| step(it.id, FollowAction::Discard(endpoint.clone())));
             log(group, steps.collect(), None).await?;
         }
-        let kept = Some(hosted.placement().durability).filter(|it| *it != Durability::Standby);
-        unpair(hosted, kept.unwrap_or_default()).await?;
+        let kept = hosted.placement().named_durability();
+        unpair(hosted, kept.filter(|level| *level != Durability::Standby)).await?;
         group.set_setting::<Successor>(None, "", None).await?;
     }
     super::divergence::release_all(hosted).await?;

@@ -99,9 +99,15 @@ impl Placement {
         obstacles.extend(damage(catalog, |id| Some(catalog.followed(id)?.name.clone())));
         let held = catalog.worst_divergence().filter(|it| it.is_held);
         obstacles.extend(held.and_then(|it| it.message()).map(Obstacle::forcible));
-        if target.group.follow_progress().complete_until_ms == 0 {
+        let complete_until_ms = target.group.follow_progress().complete_until_ms;
+        if complete_until_ms == 0 {
             obstacles.push(Obstacle::forcible(
                 "the standby has not copied all databases yet".to_owned(),
+            ));
+        } else if complete_until_ms < following.covered_from_ms {
+            obstacles.push(Obstacle::forcible(
+                "the standby lacks writes from before automatic failover began, or the durability was raised"
+                    .to_owned(),
             ));
         }
         obstacles

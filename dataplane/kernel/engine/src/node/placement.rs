@@ -30,6 +30,7 @@ impl Hosted {
         let before = self.placement();
         let mut after = before.clone();
         change(&mut after);
+        let after = after.with_default_durability();
         if after != before {
             self.check_format("a placement setting", MOVE_FORMAT)?;
             self.group.set_setting(Some(one), "", Some(&after)).await?;

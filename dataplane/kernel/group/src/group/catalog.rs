@@ -78,6 +78,7 @@ pub struct Catalog {
     /// The timings and the durability in the placement settings, which every request or heartbeat needs.
     pub(super) timings: watch::Sender<Timings>,
     pub(super) durability: arc_swap::ArcSwap<Durability>,
+    pub(super) named_durability: arc_swap::ArcSwap<Option<Durability>>,
     /// The last index of the snapshot that was loaded last.
     pub(super) loaded_index: AtomicU64,
     pub(super) pair: arc_swap::ArcSwap<super::pair::Pair>,
@@ -354,7 +355,7 @@ impl Catalog {
         self.load_pair();
         let placement = self.placement().unwrap_or_default();
         self.timings.send_replace(placement.timings);
-        self.durability.store(Arc::new(placement.durability));
+        self.load_durability(&placement);
         self.placement_changes.send_replace(());
     }
 

@@ -4,6 +4,9 @@
 //! the archive's objects and the standby's round trips, and other databases do not wait at all. Strong reads
 //! see the database's *durable version* meanwhile (`pending.rs`).
 //!
+//! A database has its own level, or else the one that was named for its group. Without either, it has
+//! `archive` while a standby may take over by itself, and `quorum` otherwise.
+//!
 //! INVARIANT: a commit above `quorum` also waits for every place that may take over by itself. At `standby`,
 //! that is the archive if the group has automatic failover in its own root (see also `levels.rs`). At
 //! `archive`, it is the standby of a witnessed pair, unless the witness has recorded that the source is
@@ -15,7 +18,7 @@ use super::pending::Commit;
 use super::standby_progress::StandbyProgress;
 use super::{Catalog, Database, Group};
 use orion_api::Version;
-use orion_api::admin::{Durability, NeededDurability, OfferedDurability};
+use orion_api::admin::{Durability, GroupPlacement, NeededDurability, OfferedDurability};
 use orion_storage::overlay::Snapshot;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -28,6 +31,9 @@ const RECHECK: Duration = Duration::from_millis(250);
 
 /// How long a commit at `archive` waits for a connected standby before the group goes ahead without it.
 const STANDBY_PATIENCE: Duration = Duration::from_secs(1);
+
+/// From this format level on, every member gives `archive` to a group with automatic failover.
+const DEFAULT_ARCHIVE_FORMAT: u32 = 8;
 
 /// How many databases a message names.
 const NAMES_SHOWN: usize = 5;
@@ -43,6 +49,25 @@ pub(super) struct Waits {
 }
 
 impl Catalog {
+    /// Derives the group's level from its settings and its pair.
+    pub(super) fn load_durability(&self, placement: &GroupPlacement) {
+        let named = placement.named_durability();
+        // A standby in another root may take over until the terms of the lease have ended, which is later
+        // than the change of the settings.
+        let level = match (named, self.witnessed()) {
+            (None, Some(_)) => Durability::Archive,
+            _ => placement.durability,
+        };
+        self.named_durability.store(Arc::new(named));
+        self.durability.store(Arc::new(level));
+    }
+
+    /// The level that was named for a database or for its group, and `quorum` without either.
+    fn named_durability_of(&self, database: &Database) -> Durability {
+        let own = database.policy().durability();
+        own.or(**self.named_durability.load()).unwrap_or_default()
+    }
+
     /// Where a write to the database must be before it is acknowledged. For a copy, that is its source's
     /// level.
     pub fn durability_of(&self, database: &Database) -> Durability {
@@ -113,7 +138,12 @@ impl Catalog {
     /// For a catalog that was replayed from the archive: records in the policy of a recovered database
     /// whether it may lack acknowledged writes.
     pub(crate) fn note_recovered(&self, database: &Database, defect: Option<&str>) {
-        let is_complete = defect.is_none() && self.archives_at(self.durability_of(database));
+        let level = if self.format_level() >= DEFAULT_ARCHIVE_FORMAT {
+            self.durability_of(database)
+        } else {
+            self.named_durability_of(database)
+        };
+        let is_complete = defect.is_none() && self.archives_at(level);
         if !is_complete && self.format_level() >= orion_core::entry::COPY_SAFETY_FORMAT {
             database.set_policy(Some(database.policy().with_lossy_epoch(database.epoch)));
         }
@@ -126,10 +156,11 @@ impl Group {
         self.catalog.durability_of(database)
     }
 
-    /// What the target of a move must provide.
+    /// What the target of a move must provide. The default of automatic failover stays behind, because it
+    /// guards against this group's takeover. A target with automatic failover has that default itself.
     pub fn needed_durability(&self, database: &Database) -> NeededDurability {
         NeededDurability {
-            level: self.durability_of(database),
+            level: self.catalog.named_durability_of(database),
             is_own: database.policy().durability().is_some(),
         }
     }

@@ -120,9 +120,25 @@ pub struct Following {
     /// This group first gives up what the source lacks: its own databases if it was replaced, and copies that
     /// are ahead of the source.
     pub discards: bool,
+    /// The source's time from which its writes wait for this standby as its settings say, or 0. Earlier ones
+    /// were acknowledged without it, so it takes over by itself only once it is complete up to this time.
+    #[serde(default)]
+    pub covered_from_ms: u64,
 }
 
 impl Following {
+    /// The value of [`Following::covered_from_ms`] after the source has `described` itself at `at_ms`.
+    pub fn next_covered_from(&self, described: &SourceGroup, at_ms: u64) -> u64 {
+        if described.terms.is_none() {
+            0
+        } else if self.group.terms.is_none() || described.durability > self.group.durability {
+            at_ms
+        } else {
+            // The source's clock may have been set back.
+            self.covered_from_ms.min(at_ms)
+        }
+    }
+
     /// The source, as the place to which clients are forwarded.
     pub(super) fn as_destination(&self) -> Destination {
         Destination {

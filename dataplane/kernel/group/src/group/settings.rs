@@ -92,7 +92,7 @@ impl Catalog {
 
     /// The group's placement settings, if they were ever changed.
     pub fn placement(&self) -> Option<GroupPlacement> {
-        self.setting("")
+        self.setting("").map(GroupPlacement::with_default_durability)
     }
 
     /// The groups that were created at run time on the members of this group.

@@ -114,6 +114,9 @@ impl Group {
                 progress
                     .complete_below
                     .fetch_max(confirmation.below, Ordering::Release);
+                // Commits wait for the standby again. Under a steady load, they would otherwise stay ahead of
+                // it, and the mark at the witness would never go.
+                self.with_ahead(|ahead| ahead.is_permitted = false);
             }
             *progress.newest.lock() = confirmation;
         }
