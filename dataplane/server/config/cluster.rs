@@ -37,8 +37,16 @@ struct RawTls {
 }
 
 impl RawCluster {
+    pub(super) fn checked_peers(&self) -> Result<Vec<String>, Error> {
+        for peer in &self.peers {
+            check_address("cluster.peers", peer)?;
+        }
+        Ok(self.peers.clone())
+    }
+
     /// Returns `None` for a single node.
     pub(super) fn check(self) -> Result<Option<Cluster>, Error> {
+        let seeds = self.checked_peers()?;
         let Some(listen) = self.listen else {
             let has_others = self.advertise.is_some() || !self.peers.is_empty() || self.tls.is_some();
             if has_others || self.role != Role::Voter {
@@ -62,9 +70,6 @@ impl RawCluster {
             None => listen.to_string(),
         };
         check_address("cluster.advertise", &advertise)?;
-        self.peers
-            .iter()
-            .try_for_each(|peer| check_address("cluster.peers", peer))?;
         // Without TLS, any client that reaches the peer port could read and write everything.
         if self.tls.is_none() && !listen.ip().is_loopback() && !self.insecure {
             let message = format!(
@@ -89,7 +94,7 @@ impl RawCluster {
         Ok(Some(Cluster {
             listen,
             advertise,
-            seeds: self.peers,
+            seeds,
             peer_timeout,
             votes: self.role == Role::Voter,
             tls: tls

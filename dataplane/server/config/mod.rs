@@ -146,6 +146,8 @@ pub struct Live {
     pub missing_key_files: Vec<PathBuf>,
     /// The maximum number of databases in a group.
     pub databases: usize,
+    /// The peers of which a new group awaits a majority.
+    pub peers: Vec<String>,
     /// The settings of the fleet that are reloaded.
     pub fleet: orion_placement::FleetLive,
     /// The root keys of encryption at rest.

@@ -284,6 +284,7 @@ impl Config {
     pub(super) fn check_live(mut self) -> Result<super::Live, Error> {
         Ok(super::Live {
             databases: self.limits.databases()?,
+            peers: self.cluster.checked_peers()?,
             missing_key_files: self.auth.take_missing_files(),
             auth: self.auth.check(&self.outbound.check()?)?,
             fleet: self.fleet.check_live()?,

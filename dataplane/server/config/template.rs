@@ -307,7 +307,8 @@ cluster:
   # It is required if that address is 0.0.0.0 or [::].
   # advertise: node1.example.com:8092
 
-  # The addresses of the other nodes, as host and port. The list may include this node.
+  # The addresses of the other nodes, as host and port. The list may include this node, spelled as above.
+  # A new group serves once a majority of them and this node votes. Read replicas that have joined do not count.
   # peers: [node2.example.com:8092, node3.example.com:8092]
 
   # Either voter or read_replica. A read replica serves reads, but does not vote or lead.

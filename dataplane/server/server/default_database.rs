@@ -23,7 +23,8 @@ pub(super) async fn ensure(
     if is_default_settled(node, &name) {
         return Ok(());
     }
-    let (is_uncontended, catalog) = (node.peers().is_none(), &node.home.group.catalog);
+    let is_uncontended = node.peers().is_none() && !node.home.group.awaits_store();
+    let catalog = &node.home.group.catalog;
     if is_uncontended && catalog.served() == 0 && !catalog.has_ended() && !node.databases.exists(&name) {
         let made = node.create(None, &name, orion_core::entry::Limits::default(), None);
         return match made.await {
@@ -52,7 +53,8 @@ async fn make_default(node: Arc<Node>, name: String, is_in_fleet: bool) {
     let home = Arc::clone(&node.home);
     let mut changes = home.group.leadership_changes();
     loop {
-        if home.group.serves() {
+        let members_changed = home.group.members_changed();
+        if home.group.serves() && home.group.check_founded().is_ok() {
             if node.databases.exists(&name) || is_default_settled(&node, &name) {
                 return;
             }
@@ -70,8 +72,10 @@ async fn make_default(node: Arc<Node>, name: String, is_in_fleet: bool) {
             }
         }
         // Also retry without a change of leader, because the object store may have been briefly unavailable.
-        if let Ok(Err(_)) = tokio::time::timeout(DEFAULT_AGAIN, changes.changed()).await {
-            return;
+        tokio::select! {
+            changed = changes.changed() => if changed.is_err() { return },
+            () = members_changed => {}
+            () = tokio::time::sleep(DEFAULT_AGAIN) => {}
         }
     }
 }

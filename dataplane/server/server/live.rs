@@ -1,5 +1,6 @@
 //! Reloads part of the configuration while the server runs: the token keys and the root keys, so that they
-//! can be rotated without a restart, the limit on the number of databases, and a part of `fleet`.
+//! can be rotated without a restart, the limit on the number of databases, the list of peers, and a part of
+//! `fleet`.
 
 use crate::config::{self, Live};
 use orion_core::encryption::RootKey;

@@ -152,6 +152,7 @@ where
         live::offer(&root_keys, live.root_keys);
         let are_others = auth.replace(live.auth)?;
         takes.set_databases_max(live.databases);
+        takes.set_listed_peers(&live.peers);
         if let Some(fleet) = &fleet {
             fleet.reload(live.fleet);
         }

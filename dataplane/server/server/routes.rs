@@ -97,6 +97,10 @@ fn readiness(node: Arc<Node>, default: Option<String>) -> Readiness {
         if let Some(why) = node.hosted().iter().find_map(|hosted| hosted.group.retired()) {
             return Err(why.to_owned());
         }
+        if node.groups.live().iter().any(|group| group.awaits_store()) {
+            return Err(orion_group::group::Error::AwaitsStore.to_string());
+        }
+        node.home.group.check_founded().map_err(|why| why.to_string())?;
         if !node.is_ready() {
             return Err(
                 "this node is not ready: it has not joined its group, is cut off from it, lags behind \

@@ -50,11 +50,14 @@ async fn write(cluster: &Cluster, rows: usize) {
 async fn nodes_that_start_in_any_order_make_one_group() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut cluster = Cluster::prepare(dir.path(), 3).await;
-    // The first waits for nobody; the others come when it has served already.
-    cluster.nodes[2].start();
+    // The first waits for a majority; the last comes when they have served already.
+    cluster.found_at(2).await;
+    let client = cluster.nodes[2].client();
+    let unready = client.text("/readyz").await.expect_err("it is alone");
+    assert!(unready.to_string().contains("cluster.peers"), "{unready}");
+    cluster.nodes[0].start();
     cluster.wait_until_ready().await;
     write_at(&cluster, 2).await;
-    cluster.nodes[0].start();
     cluster.nodes[1].start();
     cluster.wait_until_ready().await;
     for node in 0..3 {

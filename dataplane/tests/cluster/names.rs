@@ -99,8 +99,7 @@ async fn a_member_that_lags_takes_no_dropped_database_for_existing() {
 /// database, with the table `of_old`.
 async fn made_anew(dir: &Path) -> Cluster {
     let mut cluster = Cluster::prepare(dir, 3).await;
-    cluster.nodes[0].start();
-    cluster.wait_until_ready().await;
+    cluster.found_at(0).await;
     cluster.nodes[1].orders = vec![("ORION_SLOW_AT", "machine::commit:300".to_owned())];
     cluster.nodes[1].start();
     cluster.nodes[2].start();

@@ -256,6 +256,13 @@ impl Cluster {
         }
     }
 
+    /// Starts one node of a new group, and waits until it leads.
+    pub async fn found_at(&mut self, number: usize) {
+        self.nodes[number].start();
+        self.wait_for_group(number, "it leads", |group| group.leader.is_some())
+            .await;
+    }
+
     /// Waits until a node reports a problem that contains `words`.
     pub async fn wait_for_problem(&self, number: usize, words: &str) {
         let says = |group: &Group| {

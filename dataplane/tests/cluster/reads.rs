@@ -33,16 +33,15 @@ async fn the_leader_shows_all_that_a_follower_showed() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut cluster = Cluster::prepare(dir.path(), 3).await;
     cluster.nodes[0].orders = vec![("ORION_SLOW_AT", "machine::commit:200".to_owned())];
-    cluster.nodes[0].start();
+    cluster.found_at(0).await;
+    cluster.nodes[1].start();
+    cluster.nodes[2].start();
     cluster.wait_until_ready().await;
     surely(
         &[cluster.nodes[0].url.clone()],
         "CREATE TABLE t (id INTEGER PRIMARY KEY)",
     )
     .await;
-    cluster.nodes[1].start();
-    cluster.nodes[2].start();
-    cluster.wait_until_ready().await;
     let (leader, follower) = (cluster.nodes[0].url.clone(), cluster.nodes[1].url.clone());
     let strong = SqlOptions::default();
     for _ in 0..8 {

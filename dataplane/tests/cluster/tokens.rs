@@ -29,8 +29,7 @@ async fn a_member_that_lags_behind_takes_new_tokens_and_refuses_revoked_ones() {
         ..Environment::default()
     };
     let mut cluster = Cluster::prepare_on(environment, dir.path(), 3).await;
-    cluster.nodes[0].start();
-    cluster.wait_until_ready().await;
+    cluster.found_at(0).await;
     cluster.nodes[1].orders = vec![("ORION_SLOW_AT", "machine::commit:200".to_owned())];
     cluster.nodes[1].start();
     cluster.nodes[2].start();

@@ -241,7 +241,7 @@ async fn pages_that_exceed_memory_are_read_from_disk_during_a_store_outage() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_starts_and_writes_while_the_object_store_is_away() {
+async fn a_single_node_that_starts_without_the_object_store_serves_when_that_is_back() {
     let server = S3Server::start(41).await.expect("a server");
     let dir = tempfile::tempdir().expect("a folder");
     let oracle = Oracle::default();
@@ -261,11 +261,14 @@ async fn a_node_starts_and_writes_while_the_object_store_is_away() {
         .await
         .expect("starts without it");
     for name in DATABASES {
-        let error = node.run(name, "SELECT sum(length(hex(content))) FROM t").await;
-        let error = error.expect_err("most pages are in the object store");
+        let error = node.run(name, "SELECT 1").await;
+        let error = error.expect_err("its disk may be outdated");
         assert_eq!(error.kind(), Kind::Unavailable, "{error}");
     }
+    let unready = node.client.text("/readyz").await.expect_err("it waits");
+    assert!(unready.to_string().contains("only voter"), "{unready}");
     server.make(FaultRates::default());
+    node.until_ready().await;
     oracle.write_until_taken(&node, "after the start").await;
     oracle.check(&node, "after the start").await;
     node.stop().await;

@@ -221,15 +221,18 @@ async fn a_store_that_answers_late_is_written_to_only_if_it_is_the_right_one() {
 
     let node = start(&wrong, 1).await;
     says(&node, &[ProblemKind::ObjectStoreUnavailable]).await;
-    node.run("appdb", "CREATE TABLE t (x)").await.expect("written");
+    let refused = node.run("appdb", "CREATE TABLE t (x)").await;
+    refused.expect_err("it waits for the store");
     wrong.make(FaultRates::default());
-    let stops = async { while node.client.text("/readyz").await.is_ok() {} };
-    tokio::time::timeout(TIMEOUT, stops).await.expect("it finds out");
+    let failure = node.failure().await;
+    assert!(failure.contains("not founded in this object store"), "{failure}");
     assert_eq!(node.puts().await, 0);
     node.stop().await;
 
     let node = start(&right, 1).await;
     right.make(FaultRates::default());
+    node.until_ready().await;
+    node.run("appdb", "CREATE TABLE t (x)").await.expect("written");
     node.materialized().await;
     node.run("appdb", "SELECT * FROM t").await.expect("it is there");
     node.stop().await;

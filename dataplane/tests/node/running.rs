@@ -56,6 +56,20 @@ impl Running {
         })
     }
 
+    pub async fn until_ready(&self) {
+        let end = Instant::now() + TIMEOUT;
+        while let Err(why) = self.client.text("/readyz").await {
+            assert!(Instant::now() < end, "{why}");
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    }
+
+    /// Waits until the node cannot go on, and returns why.
+    pub async fn failure(&self) -> String {
+        let failed = tokio::time::timeout(TIMEOUT, self.server.node().failed()).await;
+        failed.expect("it fails").to_string()
+    }
+
     pub fn url(&self) -> String {
         format!("http://{}", self.server.address())
     }

@@ -262,12 +262,19 @@ impl Databases {
 
     /// Whether this node knows every database whose creation was acknowledged.
     pub fn is_current(&self) -> bool {
-        self.groups.are_current()
+        self.groups.are_current() && self.check_home_founded().is_ok()
+    }
+
+    /// A new home group has yet to create its default database, so its list of databases is no answer.
+    fn check_home_founded(&self) -> Result<(), Error> {
+        let founded = self.groups.check_home_founded();
+        founded.map_err(|why| Error::not_serving(&why.into()))
     }
 
     /// Waits until this node knows all catalog changes, in all groups, that were acknowledged before the
     /// call.
     pub async fn catch_up(&self) -> Result<(), Error> {
+        self.check_home_founded()?;
         try_join_all(self.groups.live().iter().map(Databases::catch_up_with))
             .await
             .map(drop)

@@ -31,6 +31,9 @@ impl Error {
 
     /// Only the group's leader can do it, and nothing was done here.
     pub(super) fn not_leader(group: &Group, message: impl Into<String>) -> Error {
+        if group.awaits_store() {
+            return Error::not_serving(&orion_group::group::Error::AwaitsStore);
+        }
         Error {
             elsewhere: Some(ForwardTo::Leader(group.name.clone())),
             ..Error::new(Code::NotLeader, message)
@@ -48,7 +51,11 @@ impl Error {
 
     /// The group's failover lease has expired, and nothing was done.
     pub(super) fn no_lease() -> Error {
-        let why = orion_group::group::Error::NoLease;
+        Error::not_serving(&orion_group::group::Error::NoLease)
+    }
+
+    /// The group does not serve for this reason, and nothing was done.
+    pub(super) fn not_serving(why: &orion_group::group::Error) -> Error {
         Error::new(Code::Unavailable, format!("{why}; nothing was done"))
     }
 

@@ -151,7 +151,10 @@ impl Companion {
 
     async fn step(&self) -> Result<(), Error> {
         self.group.hand_over_if_disk_full().await;
-        let settled = self.settle().await;
+        let settled = match self.settle().await {
+            Ok(()) => self.end_founding().await,
+            unsettled => unsettled,
+        };
         // This state is short-lived if there is a leader. A restarted member reports the leader of its last
         // vote either way.
         match settled {
@@ -165,7 +168,20 @@ impl Companion {
         }
     }
 
+    /// Reports a new group that lacks voters. Its list of peers can shrink without a change of the members, so
+    /// the leader also ends the founding here.
+    async fn end_founding(&self) -> Result<(), Error> {
+        if self.group.is_founding() {
+            self.group.check_founded().map_err(group::Error::from)?;
+            self.group.end_change().await?;
+        }
+        Ok(())
+    }
+
     async fn settle(&self) -> Result<(), Error> {
+        if self.group.awaits_store() {
+            return Err(group::Error::AwaitsStore.into());
+        }
         if self.is_settled() {
             return Ok(());
         }

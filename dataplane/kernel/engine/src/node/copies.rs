@@ -29,13 +29,18 @@ impl Node {
 }
 
 impl Hosted {
-    /// Fails unless this node leads the group, and no standby in another root has replaced it.
+    /// Fails unless this node leads the group, the group has enough voters, and no standby in another root has
+    /// replaced it.
     pub fn check_takes_changes(&self) -> Result<(), LifecycleError> {
         if let Some(successor) = self.group.catalog.replaced_by() {
             let name = self.group.name.clone();
             return Err(LifecycleError::Replaced(name, successor.group, successor.url));
         }
-        Ok(self.group.check_leads()?)
+        self.group.check_leads()?;
+        Ok(self
+            .group
+            .check_founded()
+            .map_err(orion_group::group::Error::from)?)
     }
 
     /// Whether the database has arrived in this group with this copy, so that its base must stay.

@@ -18,13 +18,14 @@ use orion_group::archive::{self, Archiver};
 use orion_group::group::{self, ChangeLock, Group, Groups};
 use orion_group::materialize::{self, Scheduler};
 use orion_raft::log::{Disk, GroupLog};
+use orion_raft::peer::wire::KnownMember;
 use orion_raft::peer::{Member, Peers};
 use orion_storage::base::Bases;
 use orion_storage::overlay::Pages;
 use orion_storage::owner::{Chains, Founded, Founding, Incarnation};
 use orion_storage::store::Store;
 use parking_lot::Mutex;
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -102,16 +103,18 @@ pub(super) struct Shared {
 }
 
 impl Shared {
-    /// Starts this node's member of a group. Without a cluster, it is the leader when this returns. `created`
-    /// is the record of a group that was created at run time.
+    /// Starts this node's member of a group. Without a cluster, it is the leader when this returns, unless
+    /// it [awaits the store](Group::awaits_store). `created` is the record of a group that was created at run
+    /// time.
     pub(super) async fn host(
         &self,
         name: &GroupName,
         created: Option<&CreateGroup>,
     ) -> Result<Arc<Hosted>, Error> {
         let options = &self.options;
-        let (group, mut lineage) = self.start_group(name).await?;
+        let (group, lineage) = self.start_group(name).await?;
         let (stop, tasks) = (&self.stop, &self.tasks);
+        group.list_peers(self.listed_peers(created));
         self.groups.add(Arc::clone(&group));
         let unsettled = Arc::<Unsettled>::default();
         match (&options.cluster, &self.peers) {
@@ -138,18 +141,10 @@ impl Shared {
                 let hand_over_task = Arc::clone(&group).hand_over_if_disk_hangs();
                 tasks.spawn(stop.clone().run_until_cancelled_owned(hand_over_task));
             }
+            _ if group.awaits_store() => {}
             _ => group.wait_until_serving().await?,
         }
-        if let Err(error) = lineage.verify(&group, &self.chains).await {
-            group.stop().await;
-            return Err(error);
-        }
-        let trusted = Arc::new(SetOnce::new_with(lineage.has_answered().then_some(())));
-        if !trusted.initialized() {
-            let insists =
-                lineage.verify_until_answered(Arc::clone(&group), self.chains.clone(), Arc::clone(&trusted));
-            tasks.spawn(stop.clone().run_until_cancelled_owned(insists));
-        }
+        let trusted = self.check_lineage(&group, lineage).await?;
         if group.superseded().is_none() {
             let watches = superseded::watch(Arc::clone(&group), self.chains.clone());
             tasks.spawn(stop.clone().run_until_cancelled_owned(watches));
@@ -242,6 +237,50 @@ impl Shared {
         Ok(hosted)
     }
 
+    /// Checks a started member against the store, in the background if the store does not answer at once.
+    /// Returns what is set when the check has passed.
+    async fn check_lineage(
+        &self,
+        group: &Arc<Group>,
+        mut lineage: LineageCheck,
+    ) -> Result<Arc<SetOnce<()>>, Error> {
+        let trusted = Arc::<SetOnce<()>>::default();
+        let chains = self.chains.clone();
+        let rest = if group.awaits_store() {
+            let store = self.store.clone();
+            (lineage.await_store(Arc::clone(group), store, chains, Arc::clone(&trusted))).boxed()
+        } else {
+            if let Err(error) = lineage.verify(group, &chains).await {
+                group.stop().await;
+                return Err(error);
+            }
+            if lineage.has_answered() {
+                return Ok(Arc::new(SetOnce::new_with(Some(()))));
+            }
+            (lineage.verify_until_answered(Arc::clone(group), chains, Arc::clone(&trusted))).boxed()
+        };
+        self.tasks
+            .spawn(self.stop.clone().run_until_cancelled_owned(rest));
+        Ok(trusted)
+    }
+
+    /// The addresses of the nodes of which a majority must vote before a new group serves. For a group that
+    /// was created at run time, those are the voters that its record names, or else those of the home group.
+    fn listed_peers(&self, created: Option<&CreateGroup>) -> BTreeSet<String> {
+        let Some(cluster) = &self.options.cluster else {
+            return BTreeSet::new();
+        };
+        let Some((created, home)) = created.zip(self.groups.get(&self.options.group)) else {
+            return cluster.with_own_address(&cluster.seeds);
+        };
+        let is_to_vote = |member: &KnownMember| match created.members.get(&NodeId(member.node)) {
+            Some(named) => named.role == Role::Voter,
+            None => created.members.is_empty() && member.votes,
+        };
+        let voters = home.known().members.into_iter().filter(is_to_vote);
+        voters.map(|member| member.address).collect()
+    }
+
     /// The role that this node asks for when it first joins a group.
     fn role_in(&self, cluster: &Cluster, created: Option<&CreateGroup>) -> Role {
         match created.filter(|created| !created.members.is_empty()) {
@@ -302,6 +341,7 @@ impl Shared {
             format_level: self.options.format_level,
             log,
             committed_below: lineage.committed_below(),
+            store_check: lineage.store_check(&self.options),
             clock: Clock::default(),
             dir: self.options.group_dir(name),
             pages: Arc::clone(&self.pages),
@@ -422,7 +462,7 @@ impl Hosted {
 
     /// A last local snapshot, so that the next start has no log to replay.
     pub(super) async fn last_snapshot(&self) {
-        if !self.group.has_disk_space() {
+        if !self.group.has_disk_space() || self.group.awaits_store() {
             return;
         }
         let _urgent = Urgent::new();

@@ -5,8 +5,8 @@
 //! incarnation.
 //!
 //! INVARIANT: a member of a superseded incarnation does not serve. [`Start`] finds that out. If the
-//! object store is unreachable at startup, the member learns it later ([`super::superseded`]). Tested by
-//! `old_members_of_a_recovered_group_do_not_start`.
+//! object store is unreachable at startup, a lone voter [waits](super::lineage), and any other member learns it
+//! later ([`super::superseded`]). Tested by `old_members_of_a_recovered_group_do_not_start`.
 
 use super::Error;
 use super::lineage::LineageCheck;
@@ -19,7 +19,7 @@ use orion_core::error_chain;
 use orion_group::archive;
 use orion_group::group;
 use orion_raft::raft::Place;
-use orion_storage::owner::{Chains, Founded, Founding, GroupHistory, Incarnation, Recovered};
+use orion_storage::owner::{self, Chains, Founded, Founding, GroupHistory, Incarnation, Recovered};
 use orion_storage::store::{SILENCE, Store};
 use std::io::ErrorKind;
 use std::path::Path;
@@ -60,8 +60,9 @@ impl Start<'_> {
             let own = own.map_or(Incarnation(1), Incarnation);
             return Ok(
                 match tokio::join!(self.ending(own), LineageCheck::query(self, own)) {
-                    (None, lineage) => (own, lineage, None),
-                    (ending, _) => (own, LineageCheck::default(), ending),
+                    (Some(Ok(None)), lineage) => (own, lineage, None),
+                    (Some(Ok(ending)), _) => (own, LineageCheck::default(), ending),
+                    (None | Some(Err(_)), lineage) => (own, lineage.without_ending(), None),
                 },
             );
         }
@@ -85,18 +86,17 @@ impl Start<'_> {
         Ok((own, LineageCheck::default(), None))
     }
 
-    async fn ending(&self, own: Incarnation) -> Option<Ending> {
+    /// `None` if the store does not answer in time.
+    async fn ending(&self, own: Incarnation) -> Option<Result<Option<Ending>, owner::Error>> {
         let group = self.group;
-        match tokio::time::timeout(POLL_INTERVAL, Ending::read(self.chains, group, own)).await {
-            Ok(Ok(ending)) => return ending,
-            Ok(Err(error)) => {
-                tracing::warn!(%group, error = error_chain::text(&error), "cannot check in the object store whether the group was recovered elsewhere; starting anyway")
-            }
-            Err(_) => {
-                tracing::warn!(%group, "cannot check in the object store whether the group was recovered elsewhere; starting anyway")
-            }
+        let read = tokio::time::timeout(POLL_INTERVAL, Ending::read(self.chains, group, own));
+        let read = read.await.ok();
+        if !matches!(read, Some(Ok(_))) {
+            let error = read.as_ref().and_then(|read| read.as_ref().err());
+            let error = error.map(|error| error_chain::text(error));
+            tracing::warn!(%group, error, "cannot check in the object store yet whether the group was recovered elsewhere");
         }
-        None
+        read
     }
 
     /// Makes this node the founder of a recovered incarnation, unless it is not a voter or another node was
@@ -135,6 +135,7 @@ impl Start<'_> {
             format_level: self.options.format_level,
             topology: self.options.topology.clone(),
             has_root_key: !self.options.root_keys.is_empty(),
+            is_founding: cluster.is_some(),
         };
         group::found(&seed, dir, self.node, place)?;
         // A leftover seed file is harmless.

@@ -3,22 +3,27 @@
 //! They do not if the store's URL was changed, or if a disk was restored from a backup. The node would then
 //! write pages into a base that differs from what its log assumes, and afterwards purge that log.
 //!
-//! An outage must not prevent a node from starting. If the store is unreachable, the [`LineageCheck`] is
-//! retried in the background, and no page or log entry is written to the store until it passes.
+//! An outage does not prevent a node from starting. If the store is unreachable, the [`LineageCheck`] is
+//! retried in the background, and no page or log entry is written to the store until it passes. A group of
+//! several voters serves meanwhile, because its elections find the newest log.
 //!
-//! LIMIT: a restored disk or an older copy of the store is detected only through the log archive, and only if
-//! the store responds at startup. A database is skipped if requests for it keep failing while requests for
-//! the group succeed.
+//! INVARIANT: a lone voter serves nothing until the store has shown that its log is current. Tested by
+//! `a_lone_voter_serves_only_after_the_store_has_answered`.
+//!
+//! LIMIT: a restored disk or an older copy of the store is detected only through the log archive. If a
+//! majority of several voters was restored, the store must respond at their start. A database is skipped if
+//! requests for it keep failing while requests for the group succeed.
 
-use super::Error;
 use super::incarnation::{POLL_INTERVAL, Start};
+use super::superseded::Ending;
+use super::{Error, Options};
 use futures::{StreamExt, stream};
 use orion_api::{DatabaseId, GroupName, NodeId};
 use orion_group::archive;
-use orion_group::group::{Database, Group};
+use orion_group::group::{Database, Group, StoreCheck};
 use orion_storage::base;
 use orion_storage::owner::{self, Chains, Founding, Incarnation};
-use orion_storage::store::Kind;
+use orion_storage::store::{Kind, Store};
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -33,6 +38,9 @@ const AT_ONCE: usize = 16;
 /// How long a responsive store may take to list the archive. A busy week produces a few hundred pages of
 /// results.
 const LISTING: Duration = Duration::from_secs(60);
+
+/// The pause of a lone voter between two attempts to reach the store.
+const RETRY_AFTER: Duration = Duration::from_millis(500);
 
 /// After this many rounds in which the store responds for the group but not for some databases, those
 /// databases are skipped so that they do not block the others.
@@ -64,6 +72,8 @@ pub(super) struct LineageCheck {
     founder: Founder,
     /// The first log index after the end of the archive.
     reach: Option<u64>,
+    /// Whether the store has yet to tell the end of the archive, or whether the incarnation has ended.
+    is_pending: bool,
     /// Databases whose data may be missing from the store, and that have not been checked yet.
     in_doubt: HashSet<DatabaseId>,
     /// Whether the founder was a member of this group depends on log entries that are not applied yet.
@@ -85,16 +95,63 @@ impl LineageCheck {
             }
             founder
         };
-        let listed = timeout(LISTING, archive::reach(start.store, group, incarnation));
+        let listed = timeout(LISTING, reach_of(start.store, group, incarnation));
         let (founder, reach) = tokio::join!(founder, is_silent.run_until_cancelled(listed));
         let reach = reach.and_then(|reach| reach.ok()?.ok());
         if reach.is_none() {
-            tracing::warn!(%group, "cannot read the end of the log archive from the object store; a data directory restored from a backup would not be detected");
+            tracing::warn!(%group, "cannot read the end of the log archive from the object store yet");
         }
         LineageCheck {
             founder,
-            reach,
+            reach: reach.flatten(),
+            is_pending: reach.is_none(),
             ..LineageCheck::default()
+        }
+    }
+
+    /// The same check, if the store has not told whether the incarnation has ended.
+    pub(super) fn without_ending(self) -> LineageCheck {
+        LineageCheck {
+            is_pending: true,
+            ..self
+        }
+    }
+
+    /// Whether a lone voter may lead at once. Without an archive, the store could not contradict it.
+    pub(super) fn store_check(&self, options: &Options) -> StoreCheck {
+        if self.is_pending && options.archive.is_some() {
+            StoreCheck::Pending
+        } else {
+            StoreCheck::Done
+        }
+    }
+
+    /// For a [lone voter](Group::awaits_store): asks until the store answers, however slowly. Then lets the
+    /// voter lead and goes on with the check, or stops the group.
+    pub(super) async fn await_store(
+        mut self,
+        group: Arc<Group>,
+        store: Store,
+        chains: Chains,
+        trusted: Arc<SetOnce<()>>,
+    ) {
+        tracing::warn!(group = %group.name, "{}", orion_group::group::Error::AwaitsStore);
+        self.reach = loop {
+            let ending = Ending::read(&chains, &group.name, group.incarnation);
+            match tokio::join!(ending, reach_of(&store, &group.name, group.incarnation)) {
+                (Ok(Some(ending)), _) => return ending.apply(&group),
+                (Ok(None), Ok(reach)) => break reach,
+                (Err(_), _) | (_, Err(_)) => tokio::time::sleep(RETRY_AFTER).await,
+            }
+        };
+        self.founder = Founder::of(&chains, &group.name, group.incarnation).await;
+        let checked = async {
+            group.lead_alone(self.committed_below()).await?;
+            self.verify(&group, &chains).await
+        };
+        match checked.await {
+            Ok(()) => self.verify_until_answered(group, chains, trusted).await,
+            Err(error) => group.fail(&error.to_string()),
         }
     }
 
@@ -263,6 +320,18 @@ impl LineageCheck {
     }
 }
 
+/// The index after the end of the archive. `None` if its newest object is damaged, which no wait would cure.
+async fn reach_of(
+    store: &Store,
+    group: &GroupName,
+    incarnation: Incarnation,
+) -> Result<Option<u64>, archive::Error> {
+    match archive::reach(store, group, incarnation).await {
+        Err(archive::Error::Damaged { .. }) => Ok(None),
+        reach => reach.map(Some),
+    }
+}
+
 fn is_no_answer(kind: Kind) -> bool {
     matches!(kind, Kind::Unavailable | Kind::Denied)
 }
@@ -304,7 +373,6 @@ mod tests {
     use object_store::memory::InMemory;
     use object_store::throttle::{ThrottleConfig, ThrottledStore};
     use orion_core::port::free_address;
-    use orion_storage::store::Store;
     use orion_testkit::garbled::Garbled;
     use tokio::time::Instant;
 

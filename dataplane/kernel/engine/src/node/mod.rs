@@ -99,8 +99,8 @@ impl std::fmt::Debug for Node {
 }
 
 impl Node {
-    /// Starts the node. A single node leads its groups when this returns. A cluster node continues to search
-    /// for its peers in the background.
+    /// Starts the node. A single node leads its groups when this returns, unless the object store is slow to
+    /// answer. A cluster node continues to search for its peers in the background.
     pub fn start(mut options: Options) -> BoxFuture<'static, Result<Arc<Node>, Error>> {
         Box::pin(async move {
             orion_sqlite::sql::compile_options::check()?;
@@ -360,6 +360,18 @@ impl Node {
         }
     }
 
+    /// Replaces the configured peers, of which a new group awaits a majority.
+    pub fn set_listed_peers(&self, peers: &[String]) {
+        let options = self.options();
+        let Some(cluster) = &options.cluster else {
+            return;
+        };
+        let configured = options.more_groups.iter().chain([&options.group]);
+        for group in configured.filter_map(|name| self.groups.get(name)) {
+            group.list_peers(cluster.with_own_address(peers));
+        }
+    }
+
     /// A group by name.
     pub fn hosted_named(&self, name: &GroupName) -> Option<Arc<Hosted>> {
         let all = self.hosted.borrow();
@@ -381,7 +393,13 @@ impl Node {
     /// Whether every group serves strong reads and writes, locally or by forwarding, and this node is a
     /// healthy member of each.
     pub fn is_ready(&self) -> bool {
-        self.groups.live().iter().all(|group| self.is_ready_for(group)) && !self.groups.lacks_created()
+        // A group that is added to `more_groups` gets its voters by a rolling restart, which waits for this
+        // node.
+        let awaits_others = |group: &Group| {
+            !self.shared.is_new && group.name != self.home.group.name && group.check_founded().is_err()
+        };
+        let is_ready = |group: &Arc<Group>| self.is_ready_for(group) || awaits_others(group);
+        self.groups.live().iter().all(is_ready) && !self.groups.lacks_created()
     }
 
     /// Like [`Self::is_ready`], for one group.
@@ -395,12 +413,14 @@ impl Node {
         // `a_node_with_a_new_disk_is_ready_only_when_it_votes` and
         // `a_member_is_ready_only_after_it_has_caught_up`.
         let is_up = group.is_in_touch() && group.keeps_up() && !group.is_behind() && group.has_its_role();
-        serves && is_up && group.catalog.secret().is_stored() && !self.disk().is_poisoned()
+        let is_open = group.check_founded().is_ok() && !group.awaits_store();
+        serves && is_up && is_open && group.catalog.secret().is_stored() && !self.disk().is_poisoned()
     }
 
-    /// Waits until its groups have the secrets that sign batons and session tokens.
+    /// Waits until its groups have the secrets that sign batons and session tokens, except for those that
+    /// await the object store.
     pub async fn wait_for_secrets(&self) {
-        for group in self.groups.live() {
+        for group in self.groups.live().iter().filter(|group| !group.awaits_store()) {
             group.wait_applied(|| group.catalog.secret().is_stored()).await;
         }
     }

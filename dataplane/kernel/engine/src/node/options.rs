@@ -87,7 +87,8 @@ pub struct Cluster {
     pub listen: SocketAddr,
     /// Where they reach this node, `host:port`.
     pub advertise: String,
-    /// Where to look for them at the start; this node may be among them.
+    /// Where to look for them at the start; this node may be among them. A new group waits for a majority of
+    /// them.
     pub seeds: Vec<String>,
     /// It wants to vote. Else it learns, and serves reads.
     pub votes: bool,
@@ -104,6 +105,11 @@ impl Cluster {
             peer_timeout: self.peer_timeout,
             ..peer::Caller::new(self.tls.clone())
         }
+    }
+
+    /// The addresses of these `peers` and of this node.
+    pub(super) fn with_own_address(&self, peers: &[String]) -> BTreeSet<String> {
+        peers.iter().chain([&self.advertise]).cloned().collect()
     }
 
     /// Where other nodes may be: the seeds, and where these members are.

@@ -66,7 +66,8 @@ impl Node {
     /// Returns all known problems of a group on this node.
     pub fn problems(&self, hosted: &Hosted) -> Vec<Problem> {
         // Without a leader, the lineage check may be waiting for the log instead of the store.
-        let is_asked = !hosted.trusted.initialized() && hosted.group.leader().is_some();
+        let is_asked =
+            hosted.group.awaits_store() || (!hosted.trusted.initialized() && hosted.group.leader().is_some());
         let unanswered = is_asked.then_some(Kind::Unavailable);
         let of_store = self
             .store()

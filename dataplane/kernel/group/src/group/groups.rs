@@ -5,7 +5,7 @@
 //! ([`orion_storage::owner`]), so at most one group serves a database of a given name.
 
 use super::moves::Destination;
-use super::{Database, Group, State};
+use super::{Database, Group, State, TooFewVoters};
 use arc_swap::ArcSwap;
 use futures::stream::FuturesUnordered;
 use futures::{StreamExt, future};
@@ -130,6 +130,13 @@ impl Groups {
     /// See [`Group::is_current`].
     pub fn are_current(&self) -> bool {
         live(&self.all.load()).all(|group| group.is_current())
+    }
+
+    /// Fails while this node leads its home group, and that [lacks voters](Group::check_founded).
+    pub fn check_home_founded(&self) -> Result<(), TooFewVoters> {
+        let all = self.all.load();
+        let home = all.first().filter(|home| home.serves());
+        home.map_or(Ok(()), |home| home.check_founded())
     }
 
     /// A group by name.

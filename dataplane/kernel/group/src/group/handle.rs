@@ -3,10 +3,11 @@
 
 use super::deferred::{Deferred, outcome};
 use super::fencing::FencingCheck;
+use super::founding::{TooFewVoters, is_upkeep};
 use super::leadership::{Changes, Leadership};
 use super::lease::Renewals;
 use super::read_index::ReadIndexes;
-use super::{Catalog, Change, ChangeLock, Error, Machine, Options, Superseded, snapshot_file};
+use super::{Catalog, Change, ChangeLock, Error, Machine, Options, StoreCheck, Superseded, snapshot_file};
 use futures::FutureExt;
 use openraft::storage::RaftLogStorage;
 use openraft::{Raft, SnapshotPolicy};
@@ -24,7 +25,7 @@ use orion_raft::raft::{
 };
 use orion_storage::overlay::Pages;
 use orion_storage::owner::Incarnation;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -62,6 +63,9 @@ pub enum NotProposed {
     /// Raft's queue is full.
     #[error("the group's proposal queue is full")]
     Overloaded,
+    /// The group is new and lacks voters.
+    #[error(transparent)]
+    TooFewVoters(TooFewVoters),
 }
 
 /// What a group is started with.
@@ -78,6 +82,8 @@ pub struct Start<L = GroupLog> {
     pub log: L,
     /// Entries before this index are known from elsewhere to be committed.
     pub committed_below: u64,
+    /// Whether that is the object store's answer.
+    pub store_check: StoreCheck,
     /// The clock that measures leases.
     pub clock: Clock,
     /// The directory of its local snapshot.
@@ -145,6 +151,10 @@ pub struct Group {
     pub(super) votes_from: Instant,
     /// See [`Start::committed_below`].
     pub(super) committed_below: u64,
+    /// See [`Group::awaits_store`].
+    pub(super) awaits_store: AtomicBool,
+    /// See [`Group::list_peers`].
+    pub(super) listed_peers: parking_lot::Mutex<BTreeSet<String>>,
     /// Bytes applied when the newest local snapshot was taken.
     pub(super) snapshot_bytes: AtomicU64,
     /// When a small snapshot was last written for another member (`catch_up.rs`).
@@ -173,6 +183,7 @@ impl Group {
             format_level,
             mut log,
             committed_below,
+            store_check,
             clock,
             dir,
             pages,
@@ -276,6 +287,8 @@ impl Group {
             calls: Arc::default(),
             votes_from,
             committed_below,
+            awaits_store: AtomicBool::new(is_known && !others && store_check == StoreCheck::Pending),
+            listed_peers: parking_lot::Mutex::default(),
             fencing: FencingCheck::new(),
             deep_bases: parking_lot::Mutex::default(),
             written_late: parking_lot::Mutex::default(),
@@ -304,12 +317,8 @@ impl Group {
             (false, _) if group.peers.is_none() => group.initialize(String::new()).await?,
             (false, _) => group.raft.runtime_config().elect(true),
             (true, true) => group.campaign_later(),
-            // The only voter need not wait for an election timeout, because no other leader can exist.
-            (true, false) => {
-                group.raft.runtime_config().elect(true);
-                let elected = group.raft.trigger().elect(false).await;
-                elected.map_err(|error| stopped(&error))?;
-            }
+            (true, false) if group.awaits_store() => {}
+            (true, false) => group.elect_itself().await?,
         }
         Ok(group)
     }
@@ -323,6 +332,7 @@ impl Group {
             role: Role::Voter,
             format_level: self.reads_format,
             has_root_key: self.keys().has_root_key(),
+            is_founding: self.listed_peers.lock().len() > 1,
             ..Place::default()
         };
         let members = BTreeMap::from([(self.node.0, place)]);
@@ -466,6 +476,11 @@ impl Group {
         if !self.serves() {
             return Err(NotProposed::NotLeader);
         }
+        if let Err(why) = self.check_founded()
+            && !is_upkeep(&proposal)
+        {
+            return Err(NotProposed::TooFewVoters(why));
+        }
         if !frees_space(&proposal) && self.refuses_for_full_disk() {
             return Err(NotProposed::DiskFull);
         }
@@ -578,6 +593,7 @@ impl Group {
         };
         self.propose(proposal, on_outcome).map_err(|why| match why {
             NotProposed::NotLeader => Error::NotLeader,
+            NotProposed::TooFewVoters(why) => why.into(),
             NotProposed::DiskFull | NotProposed::Overloaded => Error::Stopped(why.to_string()),
         })?;
         Ok(receiver.await.unwrap_or(Outcome::Unknown))

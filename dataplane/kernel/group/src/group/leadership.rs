@@ -13,7 +13,7 @@ use orion_raft::peer::{Peers, Retired};
 use orion_raft::raft::{Lease, LogId, Types};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -50,6 +50,8 @@ pub(super) struct Leadership {
     given_away: AtomicU64,
     /// The node that took over then, if Raft does not know it yet. Otherwise 0.
     successor: AtomicU64,
+    /// Whether the membership has the [founder's mark](super::founding).
+    is_founding: AtomicBool,
     retired: Retired,
     /// Held from reading the fields above and `stopped` until the resulting state is published.
     saying: Mutex<()>,
@@ -75,6 +77,7 @@ impl Leadership {
             term: AtomicU64::new(0),
             given_away: AtomicU64::new(0),
             successor: AtomicU64::new(0),
+            is_founding: AtomicBool::new(false),
             retired,
             saying: Mutex::default(),
             changed: Types::watch_channel(false).0,
@@ -145,6 +148,8 @@ impl Leadership {
     }
 
     fn note_members(&self, metrics: &openraft::RaftMetrics<Types>) {
+        let is_founding = super::founding::founder(metrics).is_some();
+        self.is_founding.store(is_founding, Ordering::Release);
         if metrics.state == ServerState::Leader {
             let voters = metrics.membership_config.membership().get_joint_config().clone();
             self.lease.set_voters(metrics.current_term, voters);
@@ -168,6 +173,10 @@ impl Leadership {
             *serves = false;
             true
         });
+    }
+
+    pub(super) fn is_founding(&self) -> bool {
+        self.is_founding.load(Ordering::Acquire)
     }
 
     pub(super) fn serves(&self) -> bool {

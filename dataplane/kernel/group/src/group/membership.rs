@@ -133,6 +133,7 @@ impl Group {
             format_level: join.format_level,
             topology: join.topology(),
             has_root_key: join.has_root_key,
+            is_founding: known.is_founding,
         };
         if place != *known {
             self.set_place(NodeId(join.node), place).await?;
@@ -235,6 +236,7 @@ impl Group {
             address: join.address,
             format_level: join.format_level,
             has_root_key: join.has_root_key,
+            is_founding: false,
         };
         let added = ChangeMembers::AddNodes(BTreeMap::from([(join.node, place)]));
         self.change(ChangeMembers::Batch(vec![replaced, added]), true)
@@ -478,6 +480,7 @@ impl Group {
             return Ok(());
         }
         self.end_half().await?;
+        self.end_founding().await?;
         let demoted = self.end_demotions().await;
         let votes = voters(&self.metrics()).contains(&self.node.0);
         drop(one);

@@ -23,6 +23,7 @@ mod encryption;
 mod fencing;
 mod followed;
 mod format_level;
+mod founding;
 mod groups;
 mod hand_over;
 mod handle;
@@ -33,6 +34,7 @@ mod leadership;
 mod lease;
 mod levels;
 mod lives;
+mod lone_voter;
 mod machine;
 mod member;
 mod membership;
@@ -68,11 +70,13 @@ pub use catalog::{Catalog, place};
 pub use change::{Change, ChangeLock, NameLocks, to_its_end};
 pub use database::{Database, State};
 pub use encryption::{EncryptionError, ErasureRecord};
+pub use founding::TooFewVoters;
 pub use groups::Groups;
 pub use handle::{Group, NotProposed, Outcome, Start};
 pub use imports::{ImportMarker, imported_header};
 pub use lease::{lease_expiry, lease_length};
 pub use lives::Revival;
+pub use lone_voter::StoreCheck;
 pub(crate) use machine::Machine;
 pub use objects::{Object, ObjectKey};
 pub use packs::Pack;
@@ -128,6 +132,14 @@ pub enum Error {
         "the log archive in the object store is newer than this data directory. If the group has a leader, it sends the missing entries. If all members were restored from a backup, empty their data directories (keep `objects` if that is the object store), run `orion recover`, and start them. If object_store.url was changed, change it back"
     )]
     Behind,
+    /// The only voter does not know yet whether its disk is current.
+    #[error(
+        "this node is the only voter of its group, and serves nothing until the object store has confirmed that its data directory is current; the store has not answered yet"
+    )]
+    AwaitsStore,
+    /// The group is new and lacks voters: certainly not applied.
+    #[error(transparent)]
+    TooFewVoters(#[from] TooFewVoters),
     /// The group has other voters, but this node has no cluster configuration.
     #[error(
         "this data directory belongs to a group with other voters: configure `cluster`, or see `orion recover` if they are permanently lost"

@@ -213,6 +213,8 @@ struct NodeMessage {
     zone: Option<String>,
     #[prost(bool, tag = "8")]
     has_root_key: bool,
+    #[prost(bool, tag = "60")]
+    is_founding: bool,
 }
 
 fn place(node: NodeMessage) -> Place {
@@ -231,6 +233,7 @@ fn place(node: NodeMessage) -> Place {
             zone: node.zone,
         },
         has_root_key: node.has_root_key,
+        is_founding: node.is_founding,
     }
 }
 
@@ -258,6 +261,7 @@ pub fn membership_to_bytes(membership: &Membership<u64, Place>) -> Bytes {
                 region: node.topology.region.clone(),
                 zone: node.topology.zone.clone(),
                 has_root_key: node.has_root_key,
+                is_founding: node.is_founding,
             })
             .collect(),
     };

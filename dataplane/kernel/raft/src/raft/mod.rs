@@ -76,6 +76,9 @@ pub struct Place {
     pub topology: orion_api::admin::Topology,
     /// Whether it has a root key for encryption, as it said last. Since level 6.
     pub has_root_key: bool,
+    /// Whether it has founded the group, and a majority of the listed peers has yet to vote. A release below
+    /// level 8 ignores and drops this.
+    pub is_founding: bool,
 }
 
 /// A local snapshot file. The `orion-group` crate defines its contents.

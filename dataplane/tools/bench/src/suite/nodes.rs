@@ -23,7 +23,8 @@ const PAUSE: Duration = Duration::from_millis(5);
 /// A running group.
 pub(super) struct Nodes {
     pub(super) children: Vec<Child>,
-    /// The peer addresses of the first three nodes.
+    /// The peer addresses of the nodes so far. A node's start waits for a write, which the first node of a
+    /// longer list would refuse.
     addresses: Vec<String>,
     config: String,
     runtime: Runtime,
@@ -39,13 +40,13 @@ impl Nodes {
             .tempdir_in(&suite.options.dir)?;
         let mut nodes = Nodes {
             children: Vec::new(),
-            addresses: (0..3).map(|_| free_address().to_string()).collect(),
+            addresses: Vec::new(),
             config: config.to_owned(),
             runtime: runtime()?,
             objects,
         };
-        for address in nodes.addresses.clone() {
-            nodes.add(suite, &address)?;
+        for _ in 0..3 {
+            nodes.add_one(suite)?;
         }
         nodes.until("all nodes vote", |group| votes(group) == 3)?;
         Ok(nodes)
@@ -54,10 +55,7 @@ impl Nodes {
     /// Adds a node with an empty disk.
     pub(super) fn add_one(&mut self, suite: &Suite) -> anyhow::Result<()> {
         let address = free_address().to_string();
-        self.add(suite, &address)
-    }
-
-    fn add(&mut self, suite: &Suite, address: &str) -> anyhow::Result<()> {
+        self.addresses.push(address.clone());
         let objects = Path::new(".").join(self.objects.path()).canonicalize()?;
         let config = format!(
             "object_store:\n  url: file://{}\ncluster:\n  listen: {address}\n  peers: [{}]\n{}",

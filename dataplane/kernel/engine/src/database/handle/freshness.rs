@@ -19,6 +19,9 @@ impl Database {
             return self.check_admission(options).map(|()| staleness);
         }
         self.check_not_superseded()?;
+        if self.group.awaits_store() && self.tables.get().is_none() {
+            return Err(Error::not_serving(&orion_group::group::Error::AwaitsStore));
+        }
         self.wait_for_confirmation(options.read_policy, options).await?;
         self.wait_for_position(options).await?;
         if options.read_policy.is_linearizable() && self.entry.prepared().is_some() {
@@ -46,6 +49,9 @@ impl Database {
     pub(in crate::database) async fn wait_to_write(&self, options: &RequestOptions) -> Result<(), Error> {
         if !options.read_policy.is_linearizable() {
             self.wait_for_confirmation(ReadPolicy::Strong, options).await?;
+        }
+        if self.group.serves() {
+            (self.group.check_founded()).map_err(|why| Error::not_serving(&why.into()))?;
         }
         self.check_durability().await
     }

@@ -132,6 +132,7 @@ pub(in crate::database) fn not_proposed(group: &Group, why: NotProposed) -> Erro
         NotProposed::NotLeader => {
             Error::not_leader(group, "this node does not lead the group; nothing was applied")
         }
+        NotProposed::TooFewVoters(why) => Error::not_serving(&why.into()),
         NotProposed::DiskFull => disk_full(),
         NotProposed::Overloaded => Error::new(
             Code::Overloaded,

@@ -98,6 +98,7 @@ impl Member {
             incarnation: Incarnation(1),
             node: NodeId(self.id),
             committed_below: 0,
+            store_check: group::StoreCheck::Done,
             format_level: level,
             log: Log::open(&self.platter, &world.rng, ends.clone())?,
             clock: Clock::simulated(Arc::clone(&self.clock) as Arc<dyn orion_core::clock::Simulated>),

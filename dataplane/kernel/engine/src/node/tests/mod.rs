@@ -3,6 +3,7 @@
 mod archive_maintenance;
 mod archived;
 mod cost;
+mod first_start;
 mod groups;
 mod maintenance;
 mod packs;

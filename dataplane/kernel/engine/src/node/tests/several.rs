@@ -69,6 +69,13 @@ pub(super) async fn group_of(members: impl Iterator<Item = Options>) -> Vec<Arc<
         };
         wait(node, "all vote", all_vote).await;
     }
+    for node in &nodes {
+        let group = &node.home.group;
+        until("the founding has ended", || {
+            !group.is_founding() || group.check_founded().is_err()
+        })
+        .await;
+    }
     nodes
 }
 
@@ -433,6 +440,7 @@ async fn a_new_member_is_sent_no_log_of_pages() {
         start(dir.path(), &addresses, 1).await,
     ];
     let first = Arc::clone(leader(&nodes).await);
+    until("it is ready", || first.is_ready()).await;
     first
         .create(None, "app", Default::default(), None)
         .await
@@ -1057,7 +1065,7 @@ fn with_policy(read_policy: ReadPolicy) -> RequestOptions {
 async fn a_read_replica_answers_strong_reads_itself() {
     let dir = tempfile::tempdir().expect("a folder");
     let addresses = [free_address(), free_address()];
-    let mut nodes = vec![start(dir.path(), &addresses, 0).await];
+    let mut nodes = vec![start(dir.path(), &addresses[..1], 0).await];
     let voter = Arc::clone(leader(&nodes).await);
     super::with_table(&voter, "app").await;
     let options = options_of_replica(dir.path(), &addresses, 1);

@@ -29,6 +29,7 @@ async fn start(dir: &Path, disk: &Disk, committed_below: u64) -> Arc<Group> {
         incarnation: orion_storage::owner::Incarnation(1),
         node: orion_api::NodeId(8),
         committed_below,
+        store_check: crate::group::StoreCheck::Done,
         format_level: 1,
         log: disk.group(NAME),
         clock: orion_core::clock::Clock::default(),
