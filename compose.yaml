@@ -9,7 +9,7 @@
 name: orion
 
 x-node: &node
-  image: ${REGISTRY:+${REGISTRY}/}orion:0.2.0
+  image: ${REGISTRY:+${REGISTRY}/}orion:0.3.0
   command: [server, --config, /etc/orion.yaml]
   restart: unless-stopped
   stop_grace_period: 60s

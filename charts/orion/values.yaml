@@ -7,7 +7,7 @@ registry: ""
 
 image:
   # The operator's image. The tag defaults to the chart's appVersion. To pin a digest, append it to the tag:
-  # `0.2.0@sha256:…`.
+  # `0.3.0@sha256:…`.
   repository: orion-operator
   tag: ""
   pullPolicy: IfNotPresent

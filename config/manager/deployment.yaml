@@ -30,7 +30,7 @@ spec:
       containers:
       - name: operator
         args: [run]
-        image: "orion-operator:0.2.0"
+        image: "orion-operator:0.3.0"
         imagePullPolicy: IfNotPresent
         resources:
           limits:
@@ -46,7 +46,7 @@ spec:
           readOnlyRootFilesystem: true
         env:
         - name: ORION_IMAGE
-          value: "orion:0.2.0"
+          value: "orion:0.3.0"
         - name: RUST_LOG
           value: "info"
         - name: ORION_LEASE_NAME

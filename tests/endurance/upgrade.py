@@ -16,7 +16,7 @@ import members
 import servers
 from members import Member
 
-NAME, OLD_LEVEL, LEVEL = "app", 6, 7
+NAME, OLD_LEVEL, LEVEL = "app", 7, 8
 Write = Callable[[Member, int], object]
 
 

@@ -23,7 +23,7 @@ spec:
           containers:
           - name: export
             # Use the image of the group's nodes.
-            image: orion:0.2.0
+            image: orion:0.3.0
             # orion fills in {date}. With --skip-existing, a retry exports only the databases that are missing.
             args: [db, export, --all, "s3://backups/orion/{date}", --skip-existing]
             env:

@@ -23,7 +23,7 @@ spec:
           containers:
           - name: export
             # Use the image of the group's nodes.
-            image: orion:0.2.0
+            image: orion:0.3.0
             # Each run rewrites the databases that have changed, removes dropped ones, and keeps a week of snapshots.
             args: [db, export, --all, "s3://analytics/orion", --format, iceberg, --prune, --keep-snapshots, "168"]
             env:

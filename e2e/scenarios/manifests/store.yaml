@@ -46,7 +46,7 @@ spec:
           type: RuntimeDefault
       containers:
       - name: s3
-        image: s3-server:0.2.0
+        image: s3-server:0.3.0
         imagePullPolicy: IfNotPresent
         args: ["0.0.0.0:9000", /data]
         ports:

@@ -51,7 +51,7 @@ metadata:
   name: image
   namespace: wrong
 spec:
-  image: 127.0.0.1:1/orion:0.2.0
+  image: 127.0.0.1:1/orion:0.3.0
   memberSets:
   - name: a
     replicas: 1

@@ -16,7 +16,7 @@ spec:
       type: RuntimeDefault
   containers:
   - name: writer
-    image: application:0.2.0
+    image: application:0.3.0
     imagePullPolicy: IfNotPresent
     args: [keep-trying]
     env:

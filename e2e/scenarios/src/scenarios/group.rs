@@ -129,7 +129,7 @@ pub async fn the_readme_holds(stage: &Stage) -> Result<String> {
     let mut count = 0;
     for command in commands {
         // The second tag that images have here.
-        let command = command.replace("orion:0.2.1", "orion:next");
+        let command = command.replace("orion:0.3.1", "orion:next");
         stage.run("bash", &["-c", &command])?;
         count += 1;
     }

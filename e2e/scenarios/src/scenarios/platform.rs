@@ -210,9 +210,9 @@ pub async fn a_configuration_is_checked_before_a_pod_restarts(stage: &Stage) -> 
         "config": {"limits": {"result_byts": null, "result_bytes": 1_048_576}},
         "publicUrl": "http://main.platform.svc.cluster.local:8091",
         "volumes": [{"name": "scratch", "emptyDir": {}}],
-        "initContainers": [{"name": "first", "image": "orion:0.2.0", "args": ["--version"], "securityContext": restricted}],
+        "initContainers": [{"name": "first", "image": "orion:0.3.0", "args": ["--version"], "securityContext": restricted}],
         "sidecars": [{
-            "name": "beside", "image": "s3-server:0.2.0", "args": ["127.0.0.1:9000", "/scratch"],
+            "name": "beside", "image": "s3-server:0.3.0", "args": ["127.0.0.1:9000", "/scratch"],
             "securityContext": restricted, "volumeMounts": [{"name": "scratch", "mountPath": "/scratch"}]
         }]
     });

@@ -8,7 +8,8 @@ use crate::stage::{OPERATOR, Stage, until};
 use anyhow::{Result, ensure};
 
 const NAMESPACE: &str = "upgrade";
-const CRDS: &str = "replicationgroups.orion-db.dev databases.orion-db.dev placementmoves.orion-db.dev";
+const CRDS: &str = "replicationgroups.orion-db.dev databases.orion-db.dev placementmoves.orion-db.dev \
+                    fleets.orion-db.dev migrationrollouts.orion-db.dev";
 
 /// The group is encrypted, so a pod that either operator rendered without its key would not start.
 pub async fn the_last_release_is_upgraded_and_rolled_back_under_load(stage: &Stage) -> Result<String> {
@@ -36,18 +37,18 @@ pub async fn the_last_release_is_upgraded_and_rolled_back_under_load(stage: &Sta
         );
     stage.apply_text(&manifest)?;
     sample.kubectl("wait --for=condition=Ready rg/main db/appdb --timeout=120s")?;
-    sample.has("rg main", ".status.formatVersion", "6").await?;
+    sample.has("rg main", ".status.formatVersion", "7").await?;
     sample.is_reachable("main").await?;
     let load = Load::start(sample.client("main").await?).await?;
 
-    let upgrade = "upgrade orion charts/orion --reuse-values --set image.tag=0.2.0,nodeImage.tag=0.2.0";
+    let upgrade = "upgrade orion charts/orion --reuse-values --set image.tag=0.3.0,nodeImage.tag=0.3.0";
     change_operator(sample, upgrade).await?;
     // In one step, because the old nodes are at their highest level already.
     sample.roll(
         "main",
-        r#"{"image":"orion:0.2.0","update":{"finalize":"Manual"}}"#,
+        r#"{"image":"orion:0.3.0","update":{"finalize":"Manual"}}"#,
     )?;
-    sample.has("rg main", ".status.formatVersion", "6").await?;
+    sample.has("rg main", ".status.formatVersion", "7").await?;
     sample.roll("main", r#"{"image":"orion:previous"}"#)?;
     change_operator(sample, "rollback orion 1").await?;
     // The older operator renders a pod again.
@@ -67,9 +68,9 @@ pub async fn the_last_release_is_upgraded_and_rolled_back_under_load(stage: &Sta
     change_operator(sample, upgrade).await?;
     sample.roll(
         "main",
-        r#"{"image":"orion:0.2.0","update":{"finalize":"Automatic"}}"#,
+        r#"{"image":"orion:0.3.0","update":{"finalize":"Automatic"}}"#,
     )?;
-    sample.has("rg main", ".status.formatVersion", "7").await?;
+    sample.has("rg main", ".status.formatVersion", "8").await?;
     let seen = load.end().await?;
     ensure!(seen.is_smooth(), "{seen}: {:?}", seen.failed_reads());
     Ok(format!("three changes of the operator and four rolls; {seen}"))

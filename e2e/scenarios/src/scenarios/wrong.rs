@@ -24,7 +24,7 @@ const MISTAKES: [(&str, &str, &str); 3] = [
     (
         "image",
         "ImageUnavailable",
-        r#"patch rg image --type=merge -p {"spec":{"image":"orion:0.2.0"}}"#,
+        r#"patch rg image --type=merge -p {"spec":{"image":"orion:0.3.0"}}"#,
     ),
     (
         "bucket",
