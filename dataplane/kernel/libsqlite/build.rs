@@ -11,6 +11,8 @@
 //! - A `VACUUM` that neither reads nor journals the pages that it replaces.
 //! - BEFORE triggers that change the new row, and a function that makes its statement a write.
 //! - A callback that chooses the rowids which an INSERT generates.
+//! - A size limit for the polygons that are compared.
+//! - A statement that fails if one of its values could not be bound.
 //!
 //! The build fails if a new release of SQLite no longer has a line that an [`Addition`] names.
 //!
@@ -302,6 +304,29 @@ const ROWIDS: [Addition; 6] = [
     ),
 ];
 
+/// These comparisons are quadratic in the number of vertices, and would run for days on the largest values.
+const POLYGONS: [Addition; 2] = [
+    (
+        "\nstatic void geopolyWithinFunc(\n  sqlite3_context *context,\n  int argc,\n  sqlite3_value **argv\n){",
+        1,
+        " if( orionRefusePolygons(context, argv) ) return;",
+    ),
+    (
+        "\nstatic void geopolyOverlapFunc(\n  sqlite3_context *context,\n  int argc,\n  sqlite3_value **argv\n){",
+        1,
+        " if( orionRefusePolygons(context, argv) ) return;",
+    ),
+];
+
+/// A text or blob that exceeds the limit on values or on memory leaves its parameter NULL. The modules of
+/// virtual tables often ignore that error, and would store the NULL in place of a part of their index. The
+/// parameter therefore gets a value that is too big for any limit, and that fails the statement which reads it.
+const FAILED_BINDINGS: [Addition; 1] = [(
+    "\n      if( rc ){\n        sqlite3Error(p->db, rc);",
+    1,
+    " sqlite3VdbeMemSetZeroBlob(pVar, 0x7fffffff);",
+)];
+
 fn main() {
     let folder =
         |name| PathBuf::from(env::var_os(name).expect("cargo and libsqlite3-sys name their folders"));
@@ -317,6 +342,8 @@ fn main() {
         &SHARED_PAGES,
         &ROUTINES,
         &ROWIDS,
+        &POLYGONS,
+        &FAILED_BINDINGS,
     ]
     .concat()
     {

@@ -44,6 +44,10 @@ static int orionAssigns(struct Trigger*, int);
 /* Adds `c = c` to the changes of an UPDATE for each column that its triggers assign. */
 static int orionWiden(struct Parse*, struct SrcList*, struct Trigger*, struct ExprList**);
 
+struct sqlite3_context; struct sqlite3_value;
+/* Fails the call and returns true if one of its two polygons has more than 128 KiB. */
+static int orionRefusePolygons(struct sqlite3_context*, struct sqlite3_value**);
+
 struct BtCursor; struct Table; struct Vdbe;
 /* Lets the callback choose the rowid of the OP_NewRowid that was just coded, unless the table is SQLite's, the
 ** server's or temporary. */

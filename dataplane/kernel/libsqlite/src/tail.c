@@ -127,6 +127,18 @@ static int orionWiden(Parse *pParse, SrcList *pTabList, Trigger *p, ExprList **p
   return 1;
 }
 
+static int orionRefusePolygons(sqlite3_context *pCall, sqlite3_value **apPolygon){
+  int i;
+  for(i=0; i<2; i++){
+    int eType = sqlite3_value_type(apPolygon[i]);
+    if( (eType==SQLITE_TEXT || eType==SQLITE_BLOB) && sqlite3_value_bytes(apPolygon[i])>(128<<10) ){
+      sqlite3_result_error_toobig(pCall);
+      return 1;
+    }
+  }
+  return 0;
+}
+
 void orion_on_rowid(sqlite3 *db, i64 (*xRowid)(void*, const char*, i64), void *pArg){
   db->xRowid = xRowid;
   db->pRowidArg = pArg;

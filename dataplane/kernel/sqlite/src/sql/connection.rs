@@ -258,16 +258,7 @@ impl Connection {
         budget: &mut Budget,
     ) -> Result<StatementResult, Error> {
         self.enter(|connection| {
-            let mut result = connection.execute_once(sql, args, wanted, budget, Facts::default(), began);
-            if result.is_err() && connection.policy.take_outgrown() {
-                // The cached statement no longer matches its facts, or runs nested statements that the
-                // authorizer had not seen. Nothing ran, so retry with the stricter limits.
-                let limited = Facts {
-                    compares_polygons: true,
-                    ..Facts::default()
-                };
-                result = connection.execute_once(sql, args, wanted, budget, limited, began);
-            }
+            let result = connection.execute_once(sql, args, wanted, budget, began);
             if result.is_ok() && is_begin_read_only(sql) {
                 connection.link.set_read_only(true);
             }
@@ -281,7 +272,6 @@ impl Connection {
         args: &Args,
         wanted: Wanted,
         budget: &mut Budget,
-        more: Facts,
         began: Instant,
     ) -> Result<StatementResult, Error> {
         self.admit(sql, For::Running, budget, began)?;
@@ -290,8 +280,7 @@ impl Connection {
             .prepare(sql, For::Running)
             .inspect_err(|error| self.audit_refusal(sql, error));
         let mut prepared = prepared.map_err(|error| self.loss_or(error))?;
-        let mut facts = prepared.facts;
-        facts.compares_polygons |= more.compares_polygons;
+        let facts = prepared.facts;
         let (positional, context) = arguments::split_context(sql, &prepared, args);
         arguments::bind(&mut prepared, positional, &args.named, |error| self.failed(error))?;
         let change = prepared.change.take();
@@ -303,9 +292,6 @@ impl Connection {
             change: change.as_deref(),
         };
         let result = self.run_prepared(&mut prepared, source, wanted, budget, began);
-        if result.is_err() && self.policy.is_outgrown() {
-            prepared.forget();
-        }
         if self.policy.wrote_more() {
             // Preparing it again will reveal which tables it writes.
             prepared.forget();
@@ -624,7 +610,7 @@ impl Connection {
     }
 
     /// Bytes of the largest value from now on.
-    pub(super) fn set_value_bytes(&self, bytes: u32) {
+    fn set_value_bytes(&self, bytes: u32) {
         // It fails for a number that SQLite does not know as a limit.
         let _ = self.inner.set_limit(
             Limit::SQLITE_LIMIT_LENGTH,

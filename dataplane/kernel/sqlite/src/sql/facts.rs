@@ -1,6 +1,5 @@
 //! Classifies a statement without parsing its text. [`Facts`] is built from SQLite's calls to the authorizer.
 
-use super::functions::polygons;
 use super::pragmas;
 use super::savepoints::Name;
 use rusqlite::hooks::{AuthAction, AuthContext, TransactionOperation};
@@ -50,8 +49,6 @@ pub(super) struct Facts {
     pub(super) asks_counters: bool,
     /// It calls a function that may be slow and cannot be interrupted.
     pub(super) may_hold: bool,
-    /// It compares polygons, in a time that grows with their square.
-    pub(super) compares_polygons: bool,
     pub(super) inserts: bool,
     pub(super) selects: bool,
     /// It is about the schema, statistics or a transaction: no query, INSERT, UPDATE or DELETE.
@@ -171,7 +168,6 @@ pub(super) fn note(facts: &mut Facts, context: &AuthContext<'_>, runs: bool) {
             // SQLite asks the same for each kind of ALTER TABLE, but rewrites the schema by a function of its
             // own for each.
             facts.renames_table |= function_name == "sqlite_rename_table";
-            facts.compares_polygons |= polygons::are_compared_by(function_name);
         }
         AuthAction::Transaction { operation } => {
             facts.transaction = Some(match operation {

@@ -7,7 +7,6 @@
 
 use super::change_feed::changes_the_log;
 use super::facts::{Facts, Instead, defined_by, note, written_by};
-use super::functions::polygons;
 use super::pragmas::{self, Rule};
 use super::rights::{MAY_READ, Rights};
 use super::targets::Targets;
@@ -86,22 +85,11 @@ struct State {
     is_inline: bool,
     /// It wrote a table that was none of its own when it was prepared.
     wrote_more: bool,
-    /// SQLite prepared it again after a schema change, and its facts no longer hold.
-    is_outgrown: bool,
     denied: Option<String>,
     /// The table that the statement creates or drops, if rights by table apply.
     own_table: Option<String>,
     /// Set while [`Policy::recording`] runs.
     targets: Option<Box<Targets>>,
-}
-
-impl State {
-    /// INVARIANT: a function with special limits runs within them, even if a view began to use it after the
-    /// statement was prepared. Tested by `a_view_that_changed_under_a_cached_statement_has_its_limits`.
-    fn outgrows(&self, action: &AuthAction<'_>) -> bool {
-        let compares_polygons = matches!(*action, AuthAction::Function { function_name } if polygons::are_compared_by(function_name));
-        self.phase == Phase::Step && compares_polygons && !self.runs.compares_polygons
-    }
 }
 
 impl Policy {
@@ -122,7 +110,6 @@ impl Policy {
                 is_in_transaction: false,
                 is_inline: false,
                 wrote_more: false,
-                is_outgrown: false,
                 denied: None,
                 own_table: None,
                 targets: None,
@@ -150,7 +137,6 @@ impl Policy {
             runs: Facts::default(),
             is_inline: false,
             wrote_more: false,
-            is_outgrown: false,
             denied: None,
             own_table: None,
             targets: None,
@@ -171,16 +157,6 @@ impl Policy {
     /// Whether modules of virtual tables may write on this connection without asking here first.
     pub(super) fn modules_write(&self) -> bool {
         self.modules_write.load(Ordering::Relaxed)
-    }
-
-    /// Whether the last statement was denied because its facts no longer hold. It has done nothing.
-    pub(super) fn is_outgrown(&self) -> bool {
-        self.state.lock().is_outgrown
-    }
-
-    /// The same; reading it clears it.
-    pub(super) fn take_outgrown(&self) -> bool {
-        std::mem::take(&mut self.state.lock().is_outgrown)
     }
 
     /// It was prepared. `None` if it came out of the cache, or never asks (VACUUM, REINDEX).
@@ -295,12 +271,6 @@ impl Policy {
             let is_known = written & !(1 << OTHERS) & state.runs.written != 0;
             let runs = state.phase == Phase::Step;
             note(&mut state.facts, context, runs);
-            if state.outgrows(&context.action) {
-                state.is_outgrown = true;
-                let reason = "the schema changed while the statement began; send it again";
-                state.denied.get_or_insert(reason.to_owned());
-                return Authorization::Deny;
-            }
             state.wrote_more |= state.phase == Phase::Step && written != 0 && !is_known;
             (state.phase, state.is_inline, is_known)
         };
@@ -324,10 +294,6 @@ impl Policy {
             && self.takes_without_effect(phase, context.database_name, pragma_name, pragma_value)
         {
             return Authorization::Ignore;
-        }
-        if phase == Phase::Step && matches!(context.action, AuthAction::Attach { filename: "" }) {
-            // VACUUM prepares the whole schema anew, and runs nothing of what it calls.
-            self.state.lock().runs.compares_polygons = true;
         }
         match self.objection(phase, context) {
             None if phase == Phase::Describe && acts_when_prepared(&context.action) => Authorization::Ignore,

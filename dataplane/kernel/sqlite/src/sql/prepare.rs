@@ -4,7 +4,7 @@
 //! each statement's [`Facts`] are cached beside it.
 //!
 //! A write to a virtual table never runs inline. Inline execution lowers SQLite's limit on the length of
-//! values, and FTS4 and FTS5 ignore a refusal of their own writes, which would leave the index incomplete.
+//! values, and the blocks of a full-text index can be much longer than the rows that a statement adds.
 //! The authorizer, or `EXPLAIN` if the module's statements are already prepared, identifies such writes.
 
 use super::connection::{BEGIN_READ_ONLY, Connection, is_begin_read_only};

@@ -5,7 +5,6 @@ use super::connection::Connection;
 use super::error::Circumstances;
 use super::expected_panics::catch_expected_panic;
 use super::facts::{Facts, TransactionControl};
-use super::functions::polygons;
 use super::result::{Column, Effort, StatementResult};
 use super::schema;
 use super::schema_change::SchemaChange;
@@ -156,8 +155,8 @@ impl Connection {
         is_allowed.map_err(|error| self.failed(error))?;
         self.admit_write(statement, facts)?;
         let (is_inline, writes) = (self.watch.is_inline(), !statement.readonly());
-        // INVARIANT: no module writes inline, where values must be small. FTS4 and FTS5 ignore the refusal of
-        // one of their own values, which would then be missing from the index for good. Tested by
+        // INVARIANT: no module writes inline, where values must be small. The refusal of one of its own values
+        // would cost the whole transaction. Tested by
         // `a_full_text_index_is_never_written_inline`.
         let may_lose = writes && self.policy.modules_write() && facts.writes_by_module != Some(false);
         if is_inline && (facts.may_hold || may_lose || self.watch.is_inline_time_over()) {
@@ -205,10 +204,6 @@ impl Connection {
         }
         let may_commit = facts.transaction == Some(TransactionControl::Release) && self.is_writing();
         let changes_before = self.counters.total_changes(&self.inner);
-        let value_bytes = self.options.limits.value_bytes;
-        if facts.compares_polygons {
-            self.set_value_bytes(polygons::BYTES_MAX.min(value_bytes));
-        }
         // INVARIANT: no statement starts after its request's deadline, because SQLite may never check the
         // deadline in a short one. Tested by `short_statements_do_not_begin_after_their_time`.
         let is_late = began >= budget.deadline() && !facts.may_be_late() && self.watch.is_over();
@@ -248,9 +243,6 @@ impl Connection {
                 self.guarding_shadow_tables(&targets, step)
             }),
         };
-        if facts.compares_polygons {
-            self.set_value_bytes(value_bytes);
-        }
         let seen = self.policy.end_prepare().unwrap_or_default();
         self.mark(seen);
         if self.policy.wrote_more() {

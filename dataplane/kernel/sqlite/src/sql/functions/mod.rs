@@ -7,14 +7,11 @@
 //! built-in functions are replaced, with the same results:
 //!
 //! - `instr` and `replace` (`search`) take linear time. SQLite's take the product of the argument lengths.
-//! - `geopoly_overlap` and `geopoly_within` (`polygons`) refuse very large polygons.
 //! - `random` and `randomblob` (`random`) avoid a lock that all connections share.
 //!
 //! `LIKE` and `GLOB` cannot be replaced: SQLite would stop using an index for `LIKE 'abc%'`. They and the other
 //! slow functions check the deadline by additions to SQLite's source, in `orion-libsqlite`.
 
-mod own;
-pub(super) mod polygons;
 mod random;
 mod regexp;
 mod search;
@@ -37,10 +34,8 @@ static LOAD_EXTENSION: Function = Function {
     run: |_| Err(Failure::Refused("not authorized".to_owned())),
 };
 
-static FUNCTIONS: [&Function; 7] = [
+static FUNCTIONS: [&Function; 5] = [
     &LOAD_EXTENSION,
-    &polygons::OVERLAP,
-    &polygons::WITHIN,
     &random::RANDOM,
     &random::RANDOM_BLOB,
     &search::INSTR,

@@ -1,53 +1,9 @@
-//! Tests that polygon comparisons match SQLite's, up to the size limit.
+//! The size limit of polygon comparisons applies to the polygons, and to no other value.
 
-use super::fixture::{error, integer, rows, run, script, text, writer};
-use super::functions::{Any, outcome, stock};
-use crate::sql::functions::polygons::BYTES_MAX;
-use crate::sql::{Connection, Kind};
-use proptest::prelude::*;
-use rusqlite::types::Value as Stored;
+use super::fixture::{assert_sound, error, integer, rows, run, script, text, writer};
+use crate::sql::Kind;
 
-const CALLS: [&str; 4] = [
-    "geopoly_overlap(?1, ?2)",
-    "geopoly_within(?1, ?2)",
-    "geopoly_overlap(geopoly_blob(?1), ?2)",
-    "geopoly_within(?1, geopoly_blob(?2))",
-];
-
-fn polygon() -> impl Strategy<Value = Any> {
-    let corners = prop::collection::vec((-4..5_i32, -4..5_i32), 3..7).prop_map(|mut corners| {
-        corners.push(corners[0]);
-        Any::Text(
-            format!("{corners:?}")
-                .replace('(', "[")
-                .replace(')', "]")
-                .into_bytes(),
-        )
-    });
-    prop_oneof![
-        9 => corners,
-        1 => prop::sample::select(vec![Stored::Null, Stored::Integer(1), Stored::Blob(vec![1, 0, 0, 9])]).prop_map(Any::Other),
-    ]
-}
-
-proptest! {
-    #![proptest_config(ProptestConfig::with_cases(orion_testkit::tier::pick(500, 2000)))]
-
-    #[test]
-    fn polygons_are_compared_as_sqlite_does(values in prop::collection::vec(polygon(), 3)) {
-        thread_local! {
-            static PAIR: (rusqlite::Connection, Connection) = (stock(), writer().1);
-        }
-        PAIR.with(|(stock, ours)| {
-            for call in CALLS {
-                let expected = outcome(stock, call, &values);
-                let found = ours.link.run(|| outcome(&ours.inner, call, &values));
-                prop_assert_eq!(&found, &expected, "{}", call);
-            }
-            Ok(())
-        })?;
-    }
-}
+const BYTES_MAX: u32 = 128 << 10;
 
 /// A polygon's text with spaces, of so many bytes.
 fn square(bytes: u32) -> String {
@@ -114,4 +70,21 @@ fn polygons_past_a_size_are_not_compared() {
         ),
         [[text("here")]]
     );
+}
+
+#[test]
+fn a_statement_that_compares_polygons_fills_a_full_text_index() {
+    let (_, mut connection) = writer();
+    script(
+        &mut connection,
+        "CREATE VIRTUAL TABLE area USING geopoly (); INSERT INTO area (_shape) VALUES ('[[0,0],[1,0],[1,1],[0,0]]');
+         CREATE TABLE hit (area); CREATE VIRTUAL TABLE words USING fts4 (text);
+         CREATE TRIGGER fill AFTER INSERT ON hit BEGIN
+             INSERT INTO words SELECT 'tea tea tea tea tea tea' FROM generate_series(1, 30000);
+         END;
+         INSERT INTO hit SELECT rowid FROM area WHERE geopoly_overlap(_shape, '[[0,0],[1,0],[1,1],[0,0]]')",
+    );
+    let found = "SELECT count(*) FROM words WHERE words MATCH 'tea'";
+    assert_eq!(integer(&mut connection, found), 30_000);
+    assert_sound(&mut connection);
 }
