@@ -8,7 +8,8 @@
 //! - Functions and table functions that are registered when a statement first names them.
 //! - Larger blocks for the rollback journal in memory.
 //! - Pages that a reader shares with the node's cache.
-//! - A `VACUUM` that neither reads nor journals the pages that it replaces.
+//! - A `VACUUM` that keeps all rowids, and neither reads nor journals the pages that it replaces.
+//! - A note of whether a failed statement has kept its changes.
 //! - BEFORE triggers that change the new row, and a function that makes its statement a write.
 //! - A callback that chooses the rowids which an INSERT generates.
 //! - A size limit for the polygons that are compared.
@@ -327,6 +328,24 @@ const FAILED_BINDINGS: [Addition; 1] = [(
     " sqlite3VdbeMemSetZeroBlob(pVar, 0x7fffffff);",
 )];
 
+/// SQLite's `VACUUM` renumbers the rows of a table that has neither an INTEGER PRIMARY KEY nor an index. The
+/// change feed, blob handles and synced clients name such rows by their rowids.
+const STABLE_ROWIDS: [Addition; 1] = [(
+    "\n    }else if( pDest->pIndex==0",
+    1,
+    " && !(db->mDbFlags & DBFLAG_Vacuum)",
+)];
+
+/// `src/lib.rs` describes `orion_failure_kept_changes`. A statement ends after those that it has run.
+const FAILURES: [Addition; 2] = [
+    ("\n  int nVdbeExec;", 1, " u8 eFailure;"),
+    (
+        "\n  p->eVdbeState = VDBE_HALT_STATE;",
+        1,
+        " if( p->rc ) db->eFailure = p->errorAction;",
+    ),
+];
+
 fn main() {
     let folder =
         |name| PathBuf::from(env::var_os(name).expect("cargo and libsqlite3-sys name their folders"));
@@ -339,6 +358,8 @@ fn main() {
         &ON_DEMAND,
         &JOURNAL,
         &VACUUM,
+        &STABLE_ROWIDS,
+        &FAILURES,
         &SHARED_PAGES,
         &ROUTINES,
         &ROWIDS,

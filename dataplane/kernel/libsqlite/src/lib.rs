@@ -57,6 +57,9 @@ unsafe extern "C" {
     /// Triggers and the actions of foreign keys are parts of their statement.
     pub fn orion_is_nested(db: *mut libsqlite3_sys::sqlite3) -> c_int;
 
+    /// Whether the last statement that failed did so under FAIL, which keeps its earlier changes.
+    pub fn orion_failure_kept_changes(db: *mut libsqlite3_sys::sqlite3) -> c_int;
+
     /// The rows that the statements of a connection have visited since it was opened.
     pub fn orion_rows_visited(db: *mut libsqlite3_sys::sqlite3) -> u64;
 }

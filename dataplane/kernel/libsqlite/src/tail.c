@@ -4,6 +4,10 @@ sqlite3_uint64 orion_rows_visited(sqlite3 *db){
   return db->nVisited;
 }
 
+int orion_failure_kept_changes(sqlite3 *db){
+  return db->eFailure==OE_Fail;
+}
+
 int orion_is_nested(sqlite3 *db){
   Parse *p = db->pParse ? sqlite3ParseToplevel(db->pParse) : 0;
   return db->nVdbeExec>db->nClientExec || (p && (p->nested || p->pOuterParse));

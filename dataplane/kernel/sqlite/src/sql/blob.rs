@@ -13,6 +13,7 @@
 //!
 //! LIMIT: as in SQLite, a write fires no trigger and evaluates no CHECK constraint.
 
+use super::change_feed::Overwrite;
 use super::statement::too_large;
 use super::{Args, Budget, Code, Connection, Error, Kind};
 use rusqlite::blob::Blob;
@@ -150,15 +151,23 @@ impl Connection {
             budget,
         )?;
         self.enter(|connection| {
-            let mut blob = connection.open_blob(location, Mode::Write, budget)?;
-            let (size, length) = (blob.len() as u64, bytes.len() as u64);
+            let size = connection.open_blob(location, Mode::Write, budget)?.len() as u64;
+            let length = bytes.len() as u64;
             Range::Exact { offset, length }.within(size)?;
-            let written = blob.write_at(bytes, offset as usize);
-            let written = written.map_err(|error| connection.failed(error));
-            let closed = blob.close().map_err(|error| connection.failed(error));
+            let overwrite = Overwrite {
+                column: &location.column,
+                offset: offset as usize,
+                bytes,
+            };
+            // The feed's savepoint can be neither opened nor released while the handle is open.
+            let written = connection.recording_overwrite(overwrite, || {
+                let mut blob = connection.blob_at(location, Mode::Write)?;
+                blob.write_at(bytes, overwrite.offset)?;
+                blob.close()
+            });
             // A handle has no statement journal, so only a rollback undoes a part of a write.
             written
-                .and(closed)
+                .map_err(|error| connection.failed(error))
                 .and_then(|()| connection.check_reads())
                 .inspect_err(|_| connection.undo_transaction())?;
             Ok(size)
@@ -183,9 +192,20 @@ impl Connection {
     fn open_blob(&self, location: &Location, mode: Mode, budget: &Budget) -> Result<Blob<'_>, Error> {
         self.arm(budget, Instant::now());
         self.watch.include_reads();
-        let (table, column) = (location.table.as_str(), location.column.as_str());
-        self.internally(|sqlite| sqlite.blob_open(MAIN_DB, table, column, location.rowid, mode == Mode::Read))
-            .map_err(|error| self.failed(error))
+        self.blob_at(location, mode).map_err(|error| self.failed(error))
+    }
+
+    fn blob_at(&self, location: &Location, mode: Mode) -> rusqlite::Result<Blob<'_>> {
+        let Location { table, column, rowid } = location;
+        self.internally(|sqlite| {
+            sqlite.blob_open(
+                MAIN_DB,
+                table.as_str(),
+                column.as_str(),
+                *rowid,
+                mode == Mode::Read,
+            )
+        })
     }
 }
 

@@ -4,8 +4,8 @@
 use super::connection::Connection;
 use super::dialect::tokens;
 use crate::vfs;
+use rusqlite::ErrorCode;
 use rusqlite::config::DbConfig;
-use rusqlite::{ErrorCode, ffi};
 
 /// What a write can change.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -13,7 +13,8 @@ pub(super) enum Effect {
     Rows,
     /// An ALTER may also rewrite rows, which its statement reproduces.
     Schema,
-    /// A DROP TABLE runs the actions of foreign keys.
+    /// A DROP TABLE runs the actions of foreign keys, and the query of a CREATE TABLE may call a function that
+    /// writes.
     RowsAndSchema,
 }
 
@@ -23,10 +24,10 @@ impl Effect {
         let is = |verbs: &[&str]| verbs.iter().any(|it| verb.is(it));
         if is(&["ANALYZE", "PRAGMA", "REINDEX", "VACUUM"]) {
             None
+        } else if is(&["DROP"]) || (is(&["CREATE"]) && creates_from_query(sql)) {
+            Some(Effect::RowsAndSchema)
         } else if is(&["ALTER", "CREATE"]) {
             Some(Effect::Schema)
-        } else if is(&["DROP"]) {
-            Some(Effect::RowsAndSchema)
         } else {
             Some(Effect::Rows)
         }
@@ -80,21 +81,17 @@ impl Connection {
         }
     }
 
-    /// Whether `error` is a conflict under ON CONFLICT FAIL, which keeps the rows before it.
+    /// Whether `error` is a conflict under FAIL, which keeps what the statement and its triggers did before it.
     fn keeps_earlier_rows(&self, error: &rusqlite::Error) -> bool {
-        const RESOLVABLE: [i32; 7] = [
-            ffi::SQLITE_CONSTRAINT,
-            ffi::SQLITE_CONSTRAINT_CHECK,
-            ffi::SQLITE_CONSTRAINT_NOTNULL,
-            ffi::SQLITE_CONSTRAINT_PRIMARYKEY,
-            ffi::SQLITE_CONSTRAINT_ROWID,
-            ffi::SQLITE_CONSTRAINT_TRIGGER,
-            ffi::SQLITE_CONSTRAINT_UNIQUE,
-        ];
-        let code = error.sqlite_error().map(|error| error.extended_code.get());
-        // ABORT and ROLLBACK reset the count.
-        code.is_some_and(|code| RESOLVABLE.contains(&code))
-            && self.inner.changes() > 0
+        error.sqlite_error_code() == Some(ErrorCode::ConstraintViolation)
+            && vfs::failure_kept_changes(&self.inner)
             && !self.is_autocommit()
     }
+}
+
+/// Whether a statement is a CREATE TABLE … AS SELECT.
+fn creates_from_query(sql: &str) -> bool {
+    let words = || tokens::of_statement(sql);
+    words().take(3).any(|word| word.is("TABLE"))
+        && words().take_while(|word| !word.is("(")).any(|word| word.is("AS"))
 }

@@ -84,6 +84,12 @@ pub fn rows_visited(connection: &Connection) -> u64 {
     unsafe { orion_libsqlite::orion_rows_visited(connection.handle()) }
 }
 
+/// Whether the last statement that failed did so under FAIL, which keeps its earlier changes.
+pub(crate) fn failure_kept_changes(connection: &Connection) -> bool {
+    // SAFETY: the handle is open as long as `connection` is borrowed.
+    unsafe { orion_libsqlite::orion_failure_kept_changes(connection.handle()) != 0 }
+}
+
 /// Calls `handler` with the size of the page cache about every `operations` steps of SQLite's virtual
 /// machine. If it returns true, the running statement is interrupted.
 pub fn watch(

@@ -66,7 +66,7 @@ mod temp_space;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use control::cached_bytes;
+pub(crate) use control::{cached_bytes, failure_kept_changes};
 pub use control::{
     is_keyword, memory_used, reset_cache, rows_visited, set_authorizer, statement_bytes, watch,
 };

@@ -64,6 +64,14 @@ impl Table {
     }
 }
 
+/// A write through a blob handle.
+#[derive(Clone, Copy)]
+pub(in crate::sql) struct Overwrite<'a> {
+    pub(in crate::sql) column: &'a str,
+    pub(in crate::sql) offset: usize,
+    pub(in crate::sql) bytes: &'a [u8],
+}
+
 /// LIMIT: the events in memory. Earlier ones go to a temporary file.
 const IN_MEMORY_BYTES: usize = 4 << 20;
 
@@ -102,6 +110,35 @@ impl<'a> Events<'a> {
         self.push_row(table, row.operation, |side, field| match table.fields[field].1 {
             Source::Rowid => Ok(ValueRef::Integer(row.rowid(side))),
             Source::Column(position) => row.value(side, position),
+        })
+    }
+
+    /// Adds the update that a blob write makes. SQLite's hook shows only the row before it.
+    pub(super) fn push_overwrite(
+        &mut self,
+        table: &Table,
+        row: &RowChange<'_>,
+        overwrite: Overwrite<'_>,
+    ) -> rusqlite::Result<()> {
+        let old = |field: usize| match table.fields[field].1 {
+            Source::Rowid => Ok(ValueRef::Integer(row.rowid(Side::Old))),
+            Source::Column(position) => row.value(Side::Old, position),
+        };
+        let mut names = table.fields.iter().map(|(name, _)| name);
+        let written = names.position(|name| name.eq_ignore_ascii_case(overwrite.column));
+        let written = written.ok_or_else(|| failure(ffi::SQLITE_SCHEMA))?;
+        let before = old(written)?;
+        let mut bytes = before.as_bytes().unwrap_or_default().to_vec();
+        let part = bytes.get_mut(overwrite.offset..overwrite.offset + overwrite.bytes.len());
+        part.ok_or_else(|| failure(ffi::SQLITE_RANGE))?
+            .copy_from_slice(overwrite.bytes);
+        let after = match before {
+            ValueRef::Text(_) => ValueRef::Text(&bytes),
+            _ => ValueRef::Blob(&bytes),
+        };
+        self.push_row(table, Operation::Update, |side, field| match side {
+            Side::New if field == written => Ok(after),
+            _ => old(field),
         })
     }
 

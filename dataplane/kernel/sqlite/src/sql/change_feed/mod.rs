@@ -10,8 +10,6 @@
 //! INVARIANT: a change and its events commit together or not at all. Tested by
 //! `a_copy_from_the_events_equals_the_database` and `a_write_whose_events_do_not_fit_is_undone`.
 //! INVARIANT: a client sees the same results and counters as without the feed. Tested by the first of those.
-//! LIMIT: a statement that fails under ON CONFLICT FAIL before it has changed a row of its own also loses
-//! what its triggers did. SQLite does not tell that case from ABORT.
 
 mod ddl;
 mod events;
@@ -19,6 +17,7 @@ mod inherited;
 mod log;
 mod switch;
 
+pub(super) use events::Overwrite;
 pub use inherited::may_have_table;
 pub(super) use switch::{DEFINITION, QUERY, Switch, TABLE, changes_the_log};
 
@@ -74,20 +73,45 @@ struct Recorder {
     is_switched_off: bool,
 }
 
+/// What changes the database.
+#[derive(Clone, Copy)]
+enum Cause<'a> {
+    Statement(&'a str),
+    Blob(Overwrite<'a>),
+}
+
 impl Connection {
     /// Runs the write `sql` by `step`, and records its changes if the feed is on.
     pub(super) fn recording_changes<T>(&self, sql: &str, step: impl FnOnce() -> Stepped<T>) -> Stepped<T> {
+        self.recording(Cause::Statement(sql), step)
+    }
+
+    /// Writes a part of a value by `step`, and records that as an update of its row if the feed is on.
+    pub(super) fn recording_overwrite(
+        &self,
+        overwrite: Overwrite<'_>,
+        step: impl FnOnce() -> rusqlite::Result<()>,
+    ) -> rusqlite::Result<()> {
+        self.recording(Cause::Blob(overwrite), || step().map(Some))
+            .map(drop)
+    }
+
+    fn recording<T>(&self, cause: Cause<'_>, step: impl FnOnce() -> Stepped<T>) -> Stepped<T> {
         if self.link.is_read_only() || self.link.lacks_write_lock() {
             return step();
         }
-        let Some(effect) = Effect::of(sql) else {
+        let effect = match cause {
+            Cause::Statement(sql) => Effect::of(sql),
+            Cause::Blob(_) => Some(Effect::Rows),
+        };
+        let Some(effect) = effect else {
             return step();
         };
         let Some(mut recorder) = self.take_recorder()? else {
             return step();
         };
         let result = self.undoing("orion_change_feed", || {
-            self.record(&mut recorder, effect, sql, step)
+            self.record(&mut recorder, effect, cause, step)
         });
         if !recorder.is_switched_off {
             self.feed.recorder.replace(Some(recorder));
@@ -142,7 +166,7 @@ impl Connection {
         &self,
         recorder: &mut Recorder,
         effect: Effect,
-        sql: &str,
+        cause: Cause<'_>,
         step: impl FnOnce() -> Stepped<T>,
     ) -> Result<Stepped<T>, Undo> {
         self.internally(|_| recorder.savepoint.run(&[], None))?;
@@ -153,15 +177,17 @@ impl Connection {
         };
         let mut events = Events::new(&self.link);
         let tables = recorder.tables.as_ref().filter(|_| effect != Effect::Schema);
-        let mut on_row = |row: &RowChange<'_>| match tables.and_then(|tables| tables.get(row.table)) {
-            Some(table) => events.push_change(table, row),
-            None => Ok(()),
+        let mut on_row = |row: &RowChange<'_>| match (tables.and_then(|tables| tables.get(row.table)), cause)
+        {
+            (Some(table), Cause::Statement(_)) => events.push_change(table, row),
+            (Some(table), Cause::Blob(overwrite)) => events.push_overwrite(table, row, overwrite),
+            (None, _) => Ok(()),
         };
         let (stepped, reported) = vfs::reporting_rows(&self.inner, &mut on_row, step);
         let stepped = self.kept(effect, stepped)?;
         reported?;
         self.internally(|sqlite| {
-            if let Some(before) = before {
+            if let (Some(before), Cause::Statement(sql)) = (before, cause) {
                 before.report_change(sqlite, sql, &mut events)?;
             }
             // A full-text index writes its pending terms at the release.

@@ -1,6 +1,7 @@
 //! What the change feed records, and that recording changes nothing else.
 
 use super::fixture::*;
+use crate::sql::blob::Location;
 use crate::sql::{Connection, Kind, Options, Role, Value, dump};
 use orion_testkit::feed_copy::FeedCopy;
 use orion_testkit::seed::seeded;
@@ -61,6 +62,9 @@ const SCHEMA: &str = "
     CREATE VIRTUAL TABLE words USING fts5(v);
     CREATE TRIGGER logged AFTER UPDATE ON a BEGIN
         INSERT INTO c (id, v) VALUES (old.id, new.v); INSERT INTO words VALUES (new.id);
+    END;
+    CREATE TRIGGER tried BEFORE INSERT ON d BEGIN
+        INSERT INTO c (id, v) VALUES (new.id, 'tried'); SELECT RAISE(FAIL, 'unlucky') WHERE new.v = 13;
     END;";
 
 fn random_statement(rng: &mut SmallRng) -> String {
@@ -92,7 +96,7 @@ fn random_statement(rng: &mut SmallRng) -> String {
         "RELEASE s",
         "ROLLBACK TO s",
     ]);
-    match rng.random_range(0..26) {
+    match rng.random_range(0..27) {
         0..6 => format!("INSERT {or} INTO {table} (id, u, v) VALUES ({i}, {j}, {v}), ({k}, NULL, {j})"),
         6 => format!(
             "INSERT INTO {table} (id, v) VALUES ({i}, {v}) ON CONFLICT DO UPDATE SET v = {j} RETURNING *"
@@ -108,6 +112,7 @@ fn random_statement(rng: &mut SmallRng) -> String {
         17 => "CREATE TABLE IF NOT EXISTS e AS SELECT * FROM d".to_owned(),
         18 => "INSERT INTO e SELECT * FROM d".to_owned(),
         19 => "DROP TABLE IF EXISTS e".to_owned(),
+        20 => "VACUUM".to_owned(),
         _ => control.to_owned(),
     }
 }
@@ -313,6 +318,82 @@ fn a_drop_reports_the_rows_that_it_cascades_to() {
             r#"{"op":"delete","table":"parent","old":{"id":0}}"#,
             r#"{"op":"delete","table":"child","old":{"rowid":1,"p":0}}"#,
             r#"{"op":"ddl","tables":["parent"],"sql":"DROP TABLE parent"}"#,
+        ]
+    );
+}
+
+#[test]
+fn a_conflict_under_fail_keeps_and_reports_what_triggers_did() {
+    let cases = [
+        ("UNIQUE", "", "INSERT OR FAIL", 1),
+        ("UNIQUE ON CONFLICT FAIL", "", "INSERT", 1),
+        ("", "SELECT RAISE(FAIL, 'no');", "INSERT", 1),
+        ("UNIQUE", "", "INSERT", 0),
+        ("", "SELECT RAISE(ABORT, 'no');", "INSERT OR FAIL", 0),
+    ];
+    let spatial = "CREATE TABLE place (shape); CREATE SPATIAL INDEX here ON place (shape)";
+    for (constraint, raise, insert, kept) in cases {
+        for before in ["", "BEGIN", spatial] {
+            let (_memory, mut db) = writer();
+            let schema = format!(
+                "CREATE TABLE t (a {constraint}); INSERT INTO t VALUES (1); CREATE TABLE tries (a);
+                 CREATE TRIGGER noted BEFORE INSERT ON t BEGIN INSERT INTO tries VALUES (new.a); {raise} END;
+                 {before}; PRAGMA change_feed = on"
+            );
+            script(&mut db, &schema);
+            let failed = error(&mut db, &format!("{insert} INTO t VALUES (1)"));
+            assert_eq!(failed.kind(), Kind::Constraint);
+            let tries = rows(&mut db, "SELECT * FROM tries").len();
+            assert_eq!([tries, events(&mut db).len()], [kept; 2], "{insert}: {schema}");
+        }
+    }
+}
+
+#[test]
+fn a_vacuum_keeps_the_rowids_that_events_name() {
+    let (_memory, mut db) = writer();
+    script(
+        &mut db,
+        "PRAGMA change_feed = on; CREATE TABLE plain (v); CREATE TABLE rich (v CHECK (v > 0), twice AS (v * 2) STORED);
+         INSERT INTO plain (rowid, v) VALUES (2, 1), (7, 1); INSERT INTO rich (rowid, v) VALUES (-3, 1), (9, 1);
+         PRAGMA count_changes = on; VACUUM",
+    );
+    let rowids = "SELECT rowid FROM plain UNION ALL SELECT rowid FROM rich";
+    assert_eq!(shown(&mut db, rowids), "2;7;-3;9");
+}
+
+#[test]
+fn a_blob_write_is_an_update_of_its_row() {
+    let (_memory, mut db) = writer_with(|limits| limits.transaction_bytes = 1 << 20);
+    script(
+        &mut db,
+        "CREATE TABLE file (id INTEGER PRIMARY KEY, data); INSERT INTO file VALUES (4, x'000000'), (5, zeroblob(500000));
+         CREATE TABLE note (text); INSERT INTO note VALUES ('hello'); PRAGMA change_feed = on",
+    );
+    let write = |db: &mut Connection, table: &str, column: &str, rowid| {
+        let location = Location {
+            table: table.to_owned(),
+            column: column.to_owned(),
+            rowid,
+        };
+        db.write_blob(&location, 1, b"ab", &mut budget())
+    };
+    script(&mut db, "BEGIN");
+    write(&mut db, "note", "text", 1).expect("written");
+    script(&mut db, "ROLLBACK");
+    write(&mut db, "FILE", "Data", 4).expect("written");
+    write(&mut db, "note", "text", 1).expect("written");
+    let refused = write(&mut db, "file", "data", 5).expect_err("its event does not fit");
+    assert_eq!(refused.kind(), Kind::TooLarge);
+    assert_eq!(
+        integer(&mut db, "SELECT data = zeroblob(500000) FROM file WHERE id = 5"),
+        1
+    );
+    assert_eq!(
+        events(&mut db),
+        [
+            r#"{"op":"update","table":"file","old":{"id":4,"data":{"type":"blob","base64":"AAAA"}},"new":{"id":4,"data":{"type":"blob","base64":"AGFi"}}}"#,
+            r#"{"op":"update","table":"note","old":{"rowid":1,"text":"hello"},"new":{"rowid":1,"text":"hablo"}}"#,
         ]
     );
 }
