@@ -96,7 +96,7 @@ fn random_statement(rng: &mut SmallRng) -> String {
         "RELEASE s",
         "ROLLBACK TO s",
     ]);
-    match rng.random_range(0..27) {
+    match rng.random_range(0..26) {
         0..6 => format!("INSERT {or} INTO {table} (id, u, v) VALUES ({i}, {j}, {v}), ({k}, NULL, {j})"),
         6 => format!(
             "INSERT INTO {table} (id, v) VALUES ({i}, {v}) ON CONFLICT DO UPDATE SET v = {j} RETURNING *"
@@ -112,7 +112,6 @@ fn random_statement(rng: &mut SmallRng) -> String {
         17 => "CREATE TABLE IF NOT EXISTS e AS SELECT * FROM d".to_owned(),
         18 => "INSERT INTO e SELECT * FROM d".to_owned(),
         19 => "DROP TABLE IF EXISTS e".to_owned(),
-        20 => "VACUUM".to_owned(),
         _ => control.to_owned(),
     }
 }
@@ -143,6 +142,9 @@ fn a_copy_from_the_events_equals_the_database() {
             if db.is_autocommit() && rng.random_ratio(1, 5) {
                 std::mem::swap(&mut db, &mut other);
                 std::mem::swap(&mut plain, &mut plain_other);
+            }
+            if db.is_autocommit() && rng.random_ratio(1, 50) {
+                script(&mut open_writer(&memory), "VACUUM");
             }
             let sql = random_statement(&mut rng);
             assert_eq!(observed(&mut db, &sql), observed(&mut plain, &sql), "{sql}");
@@ -331,7 +333,7 @@ fn a_conflict_under_fail_keeps_and_reports_what_triggers_did() {
         ("UNIQUE", "", "INSERT", 0),
         ("", "SELECT RAISE(ABORT, 'no');", "INSERT OR FAIL", 0),
     ];
-    let spatial = "CREATE TABLE place (shape); CREATE SPATIAL INDEX here ON place (shape)";
+    let spatial = "CREATE TABLE place (shape); CREATE INDEX here ON place (spatial_idx(shape))";
     for (constraint, raise, insert, kept) in cases {
         for before in ["", "BEGIN", spatial] {
             let (_memory, mut db) = writer();

@@ -62,7 +62,7 @@ fn an_entry_beyond_the_limit_on_values_fails_its_write() {
         large.clone(),
         format!("INSERT INTO f VALUES ('other words'); BEGIN; {large}; INSERT INTO f VALUES ('cup'); COMMIT"),
         format!("BEGIN; {large}; SAVEPOINT flushes"),
-        format!("PRAGMA change_feed = on; BEGIN; {large}"),
+        format!("PRAGMA change_feed = on; BEGIN; {large}; INSERT INTO f VALUES ('cup'); COMMIT"),
         format!("{small}; {small}; INSERT INTO f (f) VALUES ('optimize')"),
         format!("{small}; {small}; INSERT INTO f (f) VALUES ('merge=100,2')"),
     ];
