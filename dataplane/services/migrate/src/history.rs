@@ -11,9 +11,6 @@ use orion_api::hrana::Statement;
 use std::collections::HashMap;
 
 /// `owned_tables` is a JSON array of all tables that the file's feature owned after the file.
-///
-/// No column is called `id` or `name`. The server would take a table with such keys for the copy that a table
-/// rebuild makes, and DROP TABLE would stop cascading.
 pub(crate) const CREATE: &str = "CREATE TABLE IF NOT EXISTS _orion_migrations (
   applied_order INTEGER PRIMARY KEY,
   file TEXT NOT NULL UNIQUE,

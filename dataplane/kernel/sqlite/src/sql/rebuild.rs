@@ -5,7 +5,10 @@
 //! Here they are on, so the DROP would delete the rows that refer to the old table
 //! (sqlite.org/foreignkeys.html, section 5). Three rules therefore differ from SQLite's:
 //!
-//! 1. A DROP TABLE runs without foreign keys if the table has a copy ([`table_copy`]).
+//! 1. A DROP TABLE runs without foreign keys if there is [`Evidence`] of a rebuild. A transaction then commits
+//!    only if the children have their parents back. A DROP on its own cannot be taken back, so it needs the
+//!    strongest evidence, and is refused if there is some but less. Tested by
+//!    `a_copy_that_may_be_a_backup_leaves_no_orphans`.
 //! 2. `PRAGMA foreign_keys=OFF` within a transaction, which SQLite ignores, applies to DROP TABLE until the
 //!    transaction ends or sets the pragma again.
 //! 3. A transaction is rolled back if it renames a table and one of its DROPs changes rows of other tables.
@@ -24,9 +27,11 @@
 
 use super::connection::Connection;
 use super::facts::Facts;
-use super::{Code, Error, Kind, table_copy};
+use super::table_copy::{self, Evidence};
+use super::{Code, Error, Kind};
 use rusqlite::config::DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY as FOREIGN_KEYS;
-use std::cell::Cell;
+use rusqlite::ffi;
+use std::cell::{Cell, RefCell};
 
 /// The steps of a table rebuild that the open transaction has taken.
 #[derive(Default)]
@@ -38,6 +43,14 @@ pub(super) struct Rebuild {
     /// A DROP TABLE has changed rows of other tables.
     has_cascaded: Cell<bool>,
     has_renamed: Cell<bool>,
+    /// The tables that were dropped under rule 1, and that must be back at the commit.
+    spared: RefCell<Vec<Spared>>,
+}
+
+struct Spared {
+    table: String,
+    /// The child rows that had no parent before the DROP.
+    orphans: i64,
 }
 
 impl Rebuild {
@@ -46,6 +59,7 @@ impl Rebuild {
         self.spares_references.set(false);
         self.has_cascaded.set(false);
         self.has_renamed.set(false);
+        self.spared.borrow_mut().clear();
     }
 }
 
@@ -63,9 +77,12 @@ impl Connection {
         dropped: Option<&str>,
         step: impl FnOnce() -> rusqlite::Result<T>,
     ) -> rusqlite::Result<T> {
-        let has_copy = |table| self.internally(|sqlite| table_copy::exists(sqlite, table));
+        if !self.is_autocommit() && self.savepoints.borrow().are_committed_by(facts) {
+            self.check_spared_children()?;
+        }
+        let is_rebuilt = |table| self.internally(|sqlite| self.is_rebuilt(sqlite, table));
         let spares = self.drops_with_actions(facts)?
-            && (self.rebuild.spares_references.get() || dropped.map_or(Ok(false), has_copy)?);
+            && (self.rebuild.spares_references.get() || dropped.map_or(Ok(false), is_rebuilt)?);
         self.rebuild.has_spared.set(spares);
         if !spares {
             return step();
@@ -75,6 +92,52 @@ impl Connection {
         let stepped = step();
         self.inner.set_db_config(FOREIGN_KEYS, true)?;
         stepped
+    }
+
+    /// Applies rule 1 to a table that is about to be dropped.
+    fn is_rebuilt(&self, sqlite: &rusqlite::Connection, table: &str) -> rusqlite::Result<bool> {
+        let Some((evidence, copy)) = table_copy::evidence(sqlite, table)? else {
+            return Ok(false);
+        };
+        // Some tools give each statement a transaction of its own.
+        if evidence == Evidence::Replacement && !self.is_to_write.get() {
+            return Ok(true);
+        }
+        if !self.is_autocommit() && evidence == Evidence::Unfit {
+            return Ok(false);
+        }
+        let children = table_copy::children(sqlite, table)?;
+        if !self.is_autocommit() {
+            self.rebuild.spared.borrow_mut().push(Spared {
+                table: table.to_owned(),
+                orphans: children.orphans,
+            });
+            return Ok(true);
+        }
+        if children.all == children.orphans {
+            return Ok(false);
+        }
+        Err(violation(format!(
+            "rows refer to {table}, and it is unclear whether {copy} is to replace it. To rebuild the table, send \
+             PRAGMA foreign_keys=OFF on the same stream before the DROP; to remove it, DELETE its rows first"
+        )))
+    }
+
+    /// Fails a commit as a deferred foreign key does, and so leaves the transaction open.
+    fn check_spared_children(&self) -> rusqlite::Result<()> {
+        for Spared { table, orphans } in self.rebuild.spared.borrow().iter() {
+            if self
+                .internally(|sqlite| table_copy::children(sqlite, table))?
+                .orphans
+                > *orphans
+            {
+                return Err(violation(format!(
+                    "{table} had a copy, so its DROP kept the rows that refer to it, and they have no parent. To \
+                     rebuild the table, give the copy its name before the commit; to remove it, DELETE its rows first"
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// Tracks a successful statement, which has `written` rows in total. On error the transaction is rolled
@@ -113,9 +176,14 @@ impl Connection {
     }
 }
 
+fn violation(cause: String) -> rusqlite::Error {
+    let code = ffi::Error::new(ffi::SQLITE_CONSTRAINT_FOREIGNKEY);
+    rusqlite::Error::SqliteFailure(code, Some(format!("FOREIGN KEY constraint failed: {cause}")))
+}
+
 fn refusal() -> Error {
     Error::new(
-        Code::Sqlite(rusqlite::ffi::SQLITE_AUTH),
+        Code::Sqlite(ffi::SQLITE_AUTH),
         Kind::Denied,
         "this looks like a table rebuild, and its DROP has deleted or changed the rows that referred to the table. To keep them, send \
          PRAGMA foreign_keys=OFF before the DROP; to remove them, DELETE them first",

@@ -35,6 +35,16 @@ impl Savepoints {
         }
     }
 
+    /// Whether a statement inside the transaction commits it.
+    pub(super) fn are_committed_by(&self, facts: Facts) -> bool {
+        match facts.transaction {
+            Some(TransactionControl::Release) => {
+                self.0.iter().rposition(|name| *name == facts.savepoint) == Some(0)
+            }
+            control => control == Some(TransactionControl::Commit),
+        }
+    }
+
     /// Tracks a statement inside the transaction. Returns true if it releases the outermost savepoint. See
     /// <https://sqlite.org/lang_savepoint.html>.
     pub(super) fn follow(&mut self, facts: Facts) -> bool {

@@ -1,6 +1,6 @@
 //! The rebuild of a table keeps the rows that refer to it.
 
-use super::fixture::{error, integer, open_writer, rows, script, writer};
+use super::fixture::{budget, error, integer, open_writer, rows, script, shown, writer};
 use crate::sql::{Connection, Kind};
 
 const OFF: &str = "PRAGMA foreign_keys = OFF";
@@ -94,10 +94,10 @@ fn foreign_keys_that_were_off_stay_off() {
 #[test]
 fn a_rebuild_without_the_pragma_keeps_the_children_on_any_connection() {
     let rebuild = [
-        "CREATE TABLE anew (name, ID INTEGER PRIMARY KEY)",
-        "INSERT INTO anew (id) SELECT id FROM parent",
+        "CREATE TABLE new_parent (name, ID INTEGER PRIMARY KEY)",
+        "INSERT INTO new_parent (id) SELECT id FROM parent",
         DROP,
-        "ALTER TABLE anew RENAME TO parent",
+        "ALTER TABLE new_parent RENAME TO parent",
     ];
     for on_delete in ["CASCADE", "SET NULL", "SET DEFAULT", "RESTRICT", "NO ACTION"] {
         let (memory, mut connection) = writer();
@@ -117,68 +117,158 @@ fn a_rebuild_without_the_pragma_keeps_the_children_on_any_connection() {
     }
 }
 
+fn library(on_delete: &str) -> String {
+    format!(
+        "CREATE TABLE author (id INTEGER PRIMARY KEY, name, age, is_active DEFAULT 1);
+         CREATE TABLE book (author REFERENCES author ON DELETE {on_delete});
+         INSERT INTO author (id, name, age) VALUES (1, 'Ann', 40), (2, 'Bob', 50); INSERT INTO book VALUES (1), (2)"
+    )
+}
+
+const BOOKS: &str = "SELECT count(*) || ' ' || count(author) FROM book";
+
 #[test]
-fn only_a_copy_preserves_the_child_rows() {
-    let with_keys = |definition: &str| {
-        format!("CREATE TABLE other ({definition}); INSERT INTO other (id) VALUES (1), (2)")
+fn a_drop_beside_unrelated_tables_acts_as_in_sqlite() {
+    let with_ids = |name: &str, columns: &str| {
+        format!("CREATE TABLE {name} ({columns}); INSERT INTO {name} (id, name) VALUES (1, 'x'), (2, 'y')")
     };
-    let cases = [
-        (
-            "a backup",
-            "CREATE TABLE backup AS SELECT * FROM parent".to_owned(),
-            2,
+    let others = [
+        "SELECT 1".to_owned(),
+        with_ids("tag", "id INTEGER PRIMARY KEY, name"),
+        with_ids("tag", "id INTEGER PRIMARY KEY, name, age, is_active DEFAULT 1"),
+        with_ids("author_news", "id INTEGER PRIMARY KEY, name"),
+        with_ids("temp.tag", "id, name"),
+        with_ids(
+            "profile",
+            "id PRIMARY KEY REFERENCES author ON DELETE CASCADE, name",
         ),
-        (
-            "a temporary copy",
-            "CREATE TEMP TABLE backup AS SELECT * FROM parent".to_owned(),
-            2,
-        ),
-        (
-            "only referenced keys count",
-            format!("INSERT INTO parent VALUES (3); {}", with_keys("id")),
-            2,
-        ),
-        (
-            "a new reference to itself",
-            with_keys("id PRIMARY KEY, up REFERENCES parent"),
-            2,
-        ),
-        ("no other table", "SELECT 1".to_owned(), 0),
-        (
-            "a missing key",
-            "CREATE TABLE other AS SELECT * FROM parent WHERE id = 1".to_owned(),
-            0,
-        ),
-        (
-            "another column",
-            "CREATE TABLE other AS SELECT id AS number FROM parent".to_owned(),
-            0,
-        ),
-        (
-            "a child",
-            with_keys("id PRIMARY KEY REFERENCES parent ON DELETE CASCADE"),
-            0,
-        ),
-        (
-            "a parent",
-            format!(
-                "{}; CREATE TABLE its (id REFERENCES other)",
-                with_keys("id PRIMARY KEY")
-            ),
-            0,
-        ),
-        (
-            "a full-text index",
-            "CREATE VIRTUAL TABLE words USING fts5(v); INSERT INTO words VALUES ('a'), ('b')".to_owned(),
-            0,
-        ),
+        "CREATE TABLE part AS SELECT * FROM author WHERE id = 1".to_owned(),
+        "CREATE TABLE other AS SELECT id AS number, name FROM author".to_owned(),
+        "CREATE VIRTUAL TABLE words USING fts5(v); INSERT INTO words SELECT name FROM author".to_owned(),
     ];
-    for (case, before, children) in cases {
-        let (_memory, mut connection) = writer();
-        make_family(&mut connection, "CASCADE");
-        script(&mut connection, &format!("{before}; {DROP}"));
-        assert_eq!(integer(&mut connection, CHILDREN), children, "{case}");
+    for on_delete in ["CASCADE", "SET NULL", "RESTRICT", "NO ACTION"] {
+        for other in &others {
+            for drop in ["DROP TABLE author", "BEGIN; DROP TABLE Author; COMMIT"] {
+                let sql = format!("{}; {other}; {drop}", library(on_delete));
+                let (_memory, mut connection) = writer();
+                let stock = super::functions::stock();
+                let succeeds = connection.sequence(&sql, &mut budget()).is_ok();
+                assert_eq!(succeeds, stock.execute_batch(&sql).is_ok(), "{sql}");
+                let books: String = stock.query_row(BOOKS, [], |row| row.get(0)).expect("counted");
+                assert_eq!(shown(&mut connection, BOOKS), format!("'{books}'"), "{sql}");
+            }
+        }
     }
+}
+
+#[test]
+fn the_rebuilds_of_tools_need_neither_a_transaction_nor_the_pragma() {
+    let names = [
+        "new_author",
+        "__new_author",
+        "new__author",
+        "author_new",
+        "AuthorNew",
+        "_alembic_tmp_author",
+        "_knex_temp_alter123",
+        "__temp__author",
+        "temporary_author",
+    ];
+    for name in names {
+        for around in ["{}", "BEGIN; {}; COMMIT"] {
+            let (memory, mut connection) = writer();
+            script(&mut connection, &library("CASCADE"));
+            for sql in [
+                format!("CREATE TABLE {name} (id INTEGER PRIMARY KEY, name, years TEXT, added DEFAULT 5)"),
+                format!("INSERT INTO {name} (id, name, years) SELECT id, upper(name), age FROM author"),
+                "DROP TABLE author".to_owned(),
+                format!("ALTER TABLE {name} RENAME TO author"),
+            ] {
+                script(&mut open_writer(&memory), &around.replace("{}", &sql));
+            }
+            assert_eq!(shown(&mut connection, BOOKS), "'2 2'", "{name}");
+        }
+    }
+}
+
+#[test]
+fn a_copy_that_may_be_a_backup_leaves_no_orphans() {
+    let keyed = |name: &str, values: &str| {
+        format!(
+            "CREATE TABLE {name} (id INTEGER PRIMARY KEY, name); INSERT INTO {name} SELECT {values} FROM author"
+        )
+    };
+    let copies = [
+        "CREATE TABLE author_backup AS SELECT * FROM author".to_owned(),
+        "CREATE TABLE tmp_author AS SELECT * FROM author".to_owned(),
+        "CREATE TEMP TABLE saved AS SELECT * FROM author".to_owned(),
+        keyed("archive", "id, name"),
+        keyed("tmp_author_backup", "id, name"),
+        keyed("new_author", "id, 'other ' || id"),
+    ];
+    for copy in &copies {
+        for drop in [
+            "DROP TABLE author",
+            "BEGIN; DROP TABLE author; COMMIT",
+            "SAVEPOINT a; SAVEPOINT b; DROP TABLE author; RELEASE b; RELEASE a",
+            "BEGIN; DROP TABLE author; CREATE TABLE author (id INTEGER PRIMARY KEY); COMMIT",
+        ] {
+            let (_memory, mut connection) = writer();
+            script(&mut connection, &format!("{}; {copy}", library("CASCADE")));
+            let refused = connection.sequence(drop, &mut budget()).expect_err(copy);
+            assert_eq!(refused.kind(), Kind::Constraint, "{copy}; {drop}: {refused}");
+            connection.rollback();
+            assert_eq!(
+                integer(
+                    &mut connection,
+                    "SELECT count(*) FROM author JOIN book ON author = id"
+                ),
+                2
+            );
+            script(&mut connection, "DELETE FROM author; DROP TABLE author");
+        }
+    }
+}
+
+#[test]
+fn a_transaction_commits_a_drop_once_the_children_have_their_parents() {
+    let endings = [
+        ("ALTER TABLE other RENAME TO author", true),
+        (
+            "CREATE TABLE author (id INTEGER PRIMARY KEY); INSERT INTO author SELECT id FROM other",
+            true,
+        ),
+        ("DROP TABLE book", true),
+        ("ROLLBACK TO s", true),
+        ("SELECT 1", false),
+    ];
+    for name in ["other", "new_author"] {
+        for (ending, commits) in endings {
+            let (_memory, mut connection) = writer();
+            // A row that had no parent before does not count.
+            let sql = format!(
+                "{}; {OFF}; INSERT INTO book VALUES (9); PRAGMA foreign_keys = ON;
+                 BEGIN; CREATE TABLE other (id INTEGER PRIMARY KEY, name); INSERT INTO other SELECT id, name FROM author;
+                 SAVEPOINT s; DROP TABLE author; {ending}; COMMIT",
+                library("CASCADE")
+            );
+            let committed = connection.sequence(&sql.replace("other", name), &mut budget());
+            assert_eq!(committed.is_ok(), commits, "{name}: {ending}: {committed:?}");
+        }
+    }
+}
+
+#[test]
+fn a_lone_drop_is_refused_if_the_replacement_lacks_keys() {
+    let (_memory, mut connection) = writer();
+    let copy =
+        "CREATE TABLE new_author (number INTEGER PRIMARY KEY); INSERT INTO new_author SELECT id FROM author";
+    script(&mut connection, &format!("{}; {copy}", library("CASCADE")));
+    assert_eq!(
+        error(&mut connection, "DROP TABLE author").kind(),
+        Kind::Constraint
+    );
+    assert_eq!(shown(&mut connection, BOOKS), "'2 2'");
 }
 
 #[test]
@@ -190,8 +280,8 @@ fn a_table_that_refers_to_itself_and_has_a_composite_key_is_rebuilt() {
         "CREATE TABLE tree {columns}; INSERT INTO tree VALUES (1, 1, NULL, NULL), (1, 2, 1, 1);
          CREATE TABLE leaf (x, y, FOREIGN KEY (y, x) REFERENCES tree (b, a) ON DELETE CASCADE);
          INSERT INTO leaf VALUES (1, 2);
-         CREATE TABLE anew {columns}; INSERT INTO anew SELECT * FROM tree;
-         DROP TABLE tree; ALTER TABLE anew RENAME TO tree"
+         CREATE TABLE new_tree {columns}; INSERT INTO new_tree SELECT * FROM tree;
+         DROP TABLE tree; ALTER TABLE new_tree RENAME TO tree"
     );
     script(&mut connection, &sql);
     assert_eq!(integer(&mut connection, "SELECT count(*) FROM tree, leaf"), 2);
@@ -206,8 +296,8 @@ fn a_rebuild_may_rename_the_column_by_which_a_table_refers_to_itself() {
         "CREATE TABLE staff (id INTEGER PRIMARY KEY, name, boss REFERENCES staff ON DELETE CASCADE);
          CREATE TABLE pay (staff REFERENCES staff ON DELETE CASCADE);
          INSERT INTO staff VALUES (1, 'a', NULL), (2, 'b', 1); INSERT INTO pay VALUES (2);
-         CREATE TABLE anew (id INTEGER PRIMARY KEY, name, manager REFERENCES staff ON DELETE CASCADE);
-         INSERT INTO anew SELECT * FROM staff; DROP TABLE staff; ALTER TABLE anew RENAME TO staff",
+         CREATE TABLE new_staff (id INTEGER PRIMARY KEY, name, manager REFERENCES staff ON DELETE CASCADE);
+         INSERT INTO new_staff SELECT * FROM staff; DROP TABLE staff; ALTER TABLE new_staff RENAME TO staff",
     );
     assert_eq!(integer(&mut connection, "SELECT count(*) FROM staff, pay"), 2);
 }

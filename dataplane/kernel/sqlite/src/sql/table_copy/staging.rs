@@ -1,0 +1,23 @@
+//! Recognizes the names that migration tools give to a table while they rebuild another one.
+//!
+//! Examples for `author` are `new_author`, `__new_author`, `author_tmp`, `_alembic_tmp_author` and
+//! `_knex_temp_alter123`. `author_backup` and `tmp_author_2026_old` are no such names.
+
+const MARKS: [&str; 4] = ["new", "temp", "temporary", "tmp"];
+
+/// The further words of Alembic, Knex and Entity Framework.
+const TOOLS: [&str; 4] = ["alembic", "knex", "alter", "ef"];
+
+/// Whether `name` has a mark, and otherwise at most `original` and a tool's words. Both are in lower case.
+pub(super) fn is_name_for(name: &str, original: &str) -> bool {
+    // A short original, such as `t`, may also be a part of a mark.
+    let mut places = name.match_indices(original).map(|(start, _)| start);
+    is_marked(name)
+        || places.any(|start| is_marked(&format!("{} {}", &name[..start], &name[start + original.len()..])))
+}
+
+fn is_marked(text: &str) -> bool {
+    let words = text.split(|letter: char| !letter.is_alphabetic());
+    let words = Vec::from_iter(words.filter(|word| !word.is_empty() && !TOOLS.contains(word)));
+    !words.is_empty() && words.iter().all(|word| MARKS.contains(word))
+}
