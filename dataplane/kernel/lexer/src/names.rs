@@ -19,6 +19,9 @@ pub const CONCURRENT_DEFAULT: &str = "_orion_concurrent";
 /// A concurrent transaction takes the write lock when it creates the savepoint of this name.
 pub const WRITE_LOCK: &str = "orion_write_lock";
 
+/// The table that holds the rows of another while PostgreSQL's or MySQL's dialect rebuilds that.
+pub const REBUILD_COPY: &str = "_pg_copy";
+
 /// The tables of procedures, schedules, webhooks, locks and sagas.
 ///
 /// The change feed leaves them out, or a webhook would report its own progress for ever. Their rows make the

@@ -4,6 +4,7 @@ mod command;
 mod layouts;
 mod manifests;
 mod runner;
+mod time_to_live;
 
 use crate::running::{Running, config};
 use orion_api::Value;

@@ -62,6 +62,7 @@ mod table_restore;
 mod targets;
 #[cfg(test)]
 mod tests;
+mod time_to_live;
 mod vector;
 mod write_lock;
 

@@ -236,7 +236,9 @@ impl Connection {
                     }
                 };
                 let step = || match is_write {
-                    true => self.updating_shadow_indexes(sql, change, || self.recording_changes(sql, step)),
+                    true => self.following_times_to_live(sql, targets.dropped.as_deref(), || {
+                        self.updating_shadow_indexes(sql, change, || self.recording_changes(sql, step))
+                    }),
                     false => step(),
                 };
                 let step = || self.sparing_references(facts, targets.dropped.as_deref(), step);

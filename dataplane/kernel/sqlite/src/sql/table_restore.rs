@@ -127,6 +127,7 @@ impl SavedTable {
         target.run("BEGIN IMMEDIATE", Vec::new())?;
         self.check_needs(target)?;
         let violations = self.replaces.then(|| target.violations(name)).transpose()?;
+        let time_to_live = self.time_to_live(target)?;
         if self.replaces {
             // An id that was given out since is not given out again.
             let has_sequences = "SELECT count(*) FROM main.sqlite_schema WHERE name = 'sqlite_sequence'";
@@ -150,6 +151,10 @@ impl SavedTable {
             )?;
             target.run("INSERT INTO main.sqlite_sequence VALUES (?, ?)", row)?;
         }
+        if let Some(row) = time_to_live {
+            let marks = ", ?".repeat(row.len() - 1);
+            target.run(&format!("INSERT INTO main._orion_actions VALUES (?{marks})"), row)?;
+        }
         if let Some(before) = violations {
             let added = target.violations(name)? - before;
             if added > 0 {
@@ -162,6 +167,30 @@ impl SavedTable {
             self.write_definition(target)?;
         }
         target.run("COMMIT", Vec::new()).map(drop)
+    }
+
+    /// The row of the replaced table's time to live, which the DROP ends. The saved table may be an earlier one of
+    /// that name, so it must have the same columns, or have had that definition.
+    fn time_to_live(&self, target: &mut Target<'_>) -> Result<Option<Vec<Value>>, Error> {
+        const ROW: &str = "FROM main._orion_actions WHERE kind = 'ttl' AND name = ? COLLATE NOCASE";
+        const COLUMNS: &str = "SELECT json_group_array(name) FROM pragma_table_xinfo(?, 'main')";
+        let has_actions = "SELECT count(*) FROM main.sqlite_schema WHERE name = '_orion_actions'";
+        if !self.replaces || target.number(has_actions, &[])? == 0 {
+            return Ok(None);
+        }
+        let mut is_unchanged = |query: &str| -> Result<bool, Error> {
+            let saved = self
+                .file
+                .query_row(query, [&self.name], |row| row.get_ref(0).map(owned));
+            let present = target.texts(query, &[&self.name])?.concat();
+            Ok(saved.is_ok_and(|saved| present == [saved]))
+        };
+        if !is_unchanged(COLUMNS)?
+            && !is_unchanged(&format!("SELECT salt || (definition ->> 'column') {ROW}"))?
+        {
+            return Ok(None);
+        }
+        Ok(target.texts(&format!("SELECT * {ROW}"), &[&self.name])?.pop())
     }
 
     /// Fails unless the target has the types, functions and sequences of PostgreSQL's dialect that the table

@@ -33,7 +33,7 @@ impl Targets {
 }
 
 impl Connection {
-    /// The targets of a statement that is about to run. Empty if neither `rebuild` nor `shadow_tables` needs
+    /// The targets of a statement that is about to run. Empty unless a drop or `shadow_tables` needs
     /// them, and without the write lock: the statement then runs again once it has the lock.
     pub(super) fn targets(&self, statement: &Statement<'_>, facts: Facts) -> rusqlite::Result<Targets> {
         let may_restore = self.restores_shadow_tables() && facts.writes_rows && !facts.is_command;

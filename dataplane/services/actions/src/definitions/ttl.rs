@@ -1,4 +1,5 @@
 //! A [`Ttl`] deletes the rows of a table some time after the time in one of their columns. Its name is the table's.
+//! `orion-sqlite` renames or deletes its row when the table or the column is renamed or dropped.
 //!
 //! INVARIANT: a row expires only if its value is a plausible time in the definition's format. A value in
 //! another unit or from another epoch would look decades old, and so would a placeholder for "never"

@@ -5,9 +5,10 @@
 //! renamed, so the views and foreign keys that use the table stay as they are.
 
 use super::{Change, Draft};
-use crate::schema::{Clause, Column, Index, PRIVATE, Rule, Table};
+use crate::schema::{Clause, Column, Index, Rule, Table};
 use crate::sql::{list, quoted, string};
 use crate::tree::{required, unless};
+use orion_lexer::names::REBUILD_COPY;
 use orion_sql_types::{Result, state};
 
 fn is_fixed(clause: &&Clause) -> bool {
@@ -164,7 +165,8 @@ impl Change<'_> {
     }
 
     fn rebuild(&mut self, old: &Table, draft: Draft) -> Result<()> {
-        let (name, copy) = (&old.name, format!("{PRIVATE}_copy"));
+        let name = &old.name;
+        let copy = REBUILD_COPY;
         self.detach_triggers(name);
         let rowid = draft.table.rowid().map(|position| &draft.table.columns[position]);
         let source = |column: &Column| {
@@ -198,7 +200,7 @@ impl Change<'_> {
         } else {
             "CREATE TABLE"
         };
-        self.step(verb, &copy, &format!("AS SELECT {values} FROM {}", quoted(name)));
+        self.step(verb, copy, &format!("AS SELECT {values} FROM {}", quoted(name)));
         let rename = |from: &str, to: &str| {
             format!(
                 "UPDATE {} SET name = {} WHERE name = {}",
@@ -208,9 +210,9 @@ impl Change<'_> {
             )
         };
         let keeps_sequence = old.has_sequence() && draft.table.has_sequence();
-        self.steps.extend(keeps_sequence.then(|| rename(name, &copy)));
+        self.steps.extend(keeps_sequence.then(|| rename(name, copy)));
         self.drop_sparing_references(name);
-        self.steps.extend(keeps_sequence.then(|| rename(&copy, name)));
+        self.steps.extend(keeps_sequence.then(|| rename(copy, name)));
         self.schema
             .indexes
             .retain(|index| !index.table.eq_ignore_ascii_case(name));
@@ -219,9 +221,9 @@ impl Change<'_> {
         self.step(
             "INSERT INTO",
             name,
-            &format!("({}) SELECT * FROM {}", list(columns), quoted(&copy)),
+            &format!("({}) SELECT * FROM {}", list(columns), quoted(copy)),
         );
-        self.step("DROP TABLE", &copy, "");
+        self.step("DROP TABLE", copy, "");
         let triggers = self
             .schema
             .triggers

@@ -7,11 +7,13 @@
 //! - It has the original's values ([`likeness`]). Equal keys prove nothing, because most tables count from 1.
 //! - Its name says that it is temporary, as `new_author` does ([`staging`]). Only that tells it from a backup.
 //!
-//! [`parent`] applies them for the rows that refer to the table.
+//! [`parent`] applies them for the rows that refer to the table, and [`heirs`] for its time to live.
 
+mod heirs;
 mod likeness;
 mod parent;
 mod staging;
 mod tables;
 
+pub(super) use heirs::{Heir, heirs};
 pub(super) use parent::{Evidence, children, evidence};

@@ -24,6 +24,7 @@ mod results;
 mod shadow_indexes;
 mod speed;
 mod system_views;
+mod time_to_live;
 mod transactions;
 mod vector_index;
 mod vectors;
