@@ -277,7 +277,8 @@ pub async fn check_garbage(world: &mut World) {
         if world.root.disk.is_some() && left.iter().all(|file| file.to_string_lossy().contains('#')) {
             restart(world, 0).await;
         }
-        skip(world, simulation, DAY + HOUR).await;
+        // The archive's entries go one retention after the snapshot that covers them.
+        skip(world, simulation, DAY.max(retention.history / 7) + HOUR).await;
     }
     panic!("no database needs these objects: {left:#?}");
 }
