@@ -7,6 +7,7 @@
 //! LIMIT: there is one entry per distinct time, so writers of records round their expiry times.
 
 use imbl::OrdMap;
+use orion_core::entry::{Record, Tie};
 
 /// The number of records for each expiry time, in milliseconds since 1970.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -21,6 +22,14 @@ impl Expiries {
         if expires_at_ms > 0 {
             *self.by_time.entry(expires_at_ms).or_default() += many;
             self.all += many;
+        }
+    }
+
+    /// Counts one new record. The ties of one expiry time count as one record together, so that they are found and
+    /// deleted, but do not use up the limit on idempotency keys.
+    pub fn count(&mut self, record: &Record) {
+        if !(record.key.starts_with(Tie::KEY_PREFIX) && self.by_time.contains_key(&record.expires_at_ms)) {
+            self.add(record.expires_at_ms, 1);
         }
     }
 

@@ -291,7 +291,7 @@ impl Snapshot {
             next.cut(body.page_count);
         }
         for record in &body.records {
-            next.expiries.add(record.expires_at_ms, 1);
+            next.expiries.count(record);
             next.overlay_bytes += (record.key.len() + record.value.len()) as u64;
             let stored = StoredRecord {
                 version,
@@ -390,7 +390,7 @@ impl Snapshot {
     /// Returns the version that a large commit creates. Its checkpoint has all pages and records.
     pub fn replaced_by(&self, checkpoint: Checkpoint, header: &Header, records: &[Record]) -> Snapshot {
         let mut expiries = self.expiries.clone();
-        (records.iter()).for_each(|record| expiries.add(record.expires_at_ms, 1));
+        (records.iter()).for_each(|record| expiries.count(record));
         Snapshot {
             left_bytes: self.left_bytes + self.overlay_bytes,
             ..Snapshot::at_checkpoint(self.epoch, Arc::new(checkpoint), header, expiries)

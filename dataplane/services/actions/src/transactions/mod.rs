@@ -26,6 +26,7 @@ use crate::statements::{self, Statement};
 use crate::{Server, invalid};
 use futures::future::{join_all, try_join_all};
 use orion_api::{Code, DatabaseName};
+use orion_core::entry::TransactionPart;
 use orion_core::error_chain;
 use orion_session::{Error, Session};
 use orion_storage::owner::Decision;
@@ -141,6 +142,11 @@ impl Coordinator {
             Err(error) => return Err(self.roll_back(error).await),
         };
         let is_committed = self.commit_jointly(prepared.values()).await?;
+        let parts = Vec::from_iter(prepared.values().map(|part| TransactionPart {
+            database: part.database,
+            epoch: part.at.0,
+            version: part.at.1.next(),
+        }));
         let results = BTreeMap::from_iter(prepared.into_iter().map(|(name, it)| (name, it.results)));
         if is_committed {
             return Ok(Committed { results });
@@ -156,7 +162,7 @@ impl Coordinator {
             .await
             .map_err(|error| unknown(&error_chain::text(&error)))?;
         fail::fail_point!("transaction::finish");
-        self.finish(decision).await;
+        self.finish(decision, &parts).await;
         self.server.parts.tasks.clone().spawn(self.clean_up(decision));
         match decision {
             Decision::Commit => Ok(Committed { results }),
@@ -169,7 +175,7 @@ impl Coordinator {
 
     /// No other node proposes "commit", so this needs no decision in the store.
     async fn roll_back(&self, error: Error) -> Error {
-        self.finish(Decision::Abort).await;
+        self.finish(Decision::Abort, &[]).await;
         let (code, why) = match error.code {
             Code::CommitUnknown => (
                 Code::Unavailable,
@@ -224,7 +230,7 @@ impl Coordinator {
             Ok(is_committed) => Ok(is_committed),
             Err(error) => {
                 // The entry either precedes these rollbacks or is refused.
-                self.finish(Decision::Abort).await;
+                self.finish(Decision::Abort, &[]).await;
                 Err(unknown(&error.message))
             }
         }
@@ -244,12 +250,16 @@ impl Coordinator {
             .collect()
     }
 
-    async fn finish(&self, decision: Decision) {
+    async fn finish(&self, decision: Decision, parts: &[TransactionPart]) {
         let id = self.id;
         drop(
             timeout(
                 FINISH_WAIT,
-                join_all(self.ask_all(|_| Step::Finish { id, decision })),
+                join_all(self.ask_all(|_| Step::Finish {
+                    id,
+                    decision,
+                    parts: parts.to_vec(),
+                })),
             )
             .await,
         );

@@ -39,10 +39,7 @@ pub(crate) enum Step {
         statements: Vec<Statement>,
     },
     /// Commits in all `databases` by one log entry, and answers whether it has. Since level 7.
-    Commit {
-        id: Uuid,
-        databases: Vec<DatabaseId>,
-    },
+    Commit { id: Uuid, databases: Vec<DatabaseId> },
     Vote {
         id: Uuid,
         #[serde(default)]
@@ -51,6 +48,9 @@ pub(crate) enum Step {
     Finish {
         id: Uuid,
         decision: Decision,
+        /// The commits of all databases, if the transaction commits.
+        #[serde(default)]
+        parts: Vec<entry::TransactionPart>,
     },
     /// Succeeds once no later owner of the database can need the decision.
     Settle {
@@ -117,7 +117,7 @@ impl Step {
                 }
                 database.wait_until_archived().await?;
             }
-            Step::Finish { id, decision } => database.resolve(id, decision).await?,
+            Step::Finish { id, decision, parts } => database.resolve(id, decision, &parts).await?,
             Step::Settle { id, decision, at } => {
                 // A replaced leader or owner may never have seen the transaction.
                 let position = database.position();
@@ -127,7 +127,7 @@ impl Step {
                         "this node lags behind the transaction",
                     ));
                 }
-                database.resolve(id, decision).await?;
+                database.resolve(id, decision, &[]).await?;
                 database.wait_until_archived().await?;
             }
         }
@@ -174,7 +174,11 @@ pub(crate) async fn await_decision(server: &Server, database: &Database, prepare
             };
             let error = match decision {
                 Ok(None) => continue,
-                Ok(Some(decision)) => database.resolve(id, decision).await.err().map(|it| it.message),
+                Ok(Some(decision)) => database
+                    .resolve(id, decision, &[])
+                    .await
+                    .err()
+                    .map(|it| it.message),
                 Err(error) => Some(orion_core::error_chain::text(&error)),
             };
             if let Some(error) = error {

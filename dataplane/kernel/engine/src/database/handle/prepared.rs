@@ -8,7 +8,7 @@ use futures::future::{OptionFuture, join_all};
 use orion_api::Code;
 use orion_core::durable;
 use orion_core::encryption::open_record;
-use orion_core::entry::PreparedPages;
+use orion_core::entry::{PreparedPages, TransactionPart};
 use orion_storage::owner::Decision;
 use prost::Message;
 use std::sync::Arc;
@@ -54,8 +54,14 @@ impl Database {
         })
     }
 
-    /// Logs the outcome of a transaction, unless it is not prepared here. This node must lead.
-    pub async fn resolve(&self, transaction: Uuid, decision: Decision) -> Result<(), Error> {
+    /// Logs the outcome of a transaction, unless it is not prepared here. This node must lead. `parts` are the
+    /// commits of the whole transaction, if the caller knows them.
+    pub async fn resolve(
+        &self,
+        transaction: Uuid,
+        decision: Decision,
+        parts: &[TransactionPart],
+    ) -> Result<(), Error> {
         let resolve = async {
             while let Some(prepared) = self.entry.prepared().filter(|it| it.transaction() == transaction) {
                 self.check_served()?;
@@ -68,7 +74,7 @@ impl Database {
                     },
                     Decision::Abort => None,
                 };
-                match self.queue.resolve(prepared, pages) {
+                match self.queue.resolve(prepared, pages, parts) {
                     Some(outcome) => drop(outcome.await.map_err(|_| stopped())??),
                     None => sleep(RETRY).await,
                 }

@@ -6,8 +6,8 @@ use super::entry::Load;
 use super::propose::{LIGHT, ProposalDraft};
 use crate::database::head::{Head, Mark};
 use crate::database::{Error, Position};
-use orion_api::Code;
-use orion_core::entry::{Prepared, PreparedPages};
+use orion_api::{Code, Version};
+use orion_core::entry::{Prepared, PreparedPages, Record, TIE_FORMAT, Tie, TransactionPart};
 use orion_core::page::{PageNo, PageSize};
 use orion_group::group::Outcome;
 use orion_sqlite::vfs::Batch;
@@ -89,16 +89,18 @@ impl Queue {
     }
 
     /// Adds the commit that resolves a transaction, with its pages if it commits. Returns the outcome of that commit,
-    /// or `None` if the head is not exactly at the prepared version.
+    /// or `None` if the head is not exactly at the prepared version. `parts` are those of the whole transaction.
     pub(in crate::database) fn resolve(
         self: &Arc<Self>,
         prepared: Prepared,
         pages: Option<PreparedPages>,
+        parts: &[TransactionPart],
     ) -> Option<Resolution> {
+        let ties = pages.as_ref().map(|_| self.ties(parts)).unwrap_or_default();
         let outcome = {
             let state = &mut *self.state.lock();
             let page_size = self.page_size_at(&mut state.head, prepared);
-            let outcome = page_size.map(|size| add_resolution(&mut state.head, size, pages));
+            let outcome = page_size.map(|size| add_resolution(&mut state.head, size, pages, ties));
             if outcome.is_some() {
                 state.first_pending.get_or_insert_with(Instant::now);
             }
@@ -106,6 +108,18 @@ impl Queue {
         };
         self.wake();
         outcome
+    }
+
+    /// The records that tie this database's part of a transaction to the other `parts`.
+    fn ties(&self, parts: &[TransactionPart]) -> Vec<Record> {
+        if self.group.catalog.format_level() < TIE_FORMAT {
+            return Vec::new();
+        }
+        Tie::records(
+            self.database.id,
+            parts,
+            self.group.pages.bases.clock().latest_ms(),
+        )
     }
 
     /// The page size, if the head is exactly at the prepared version.
@@ -128,6 +142,11 @@ impl Queue {
             return None;
         }
         let queues = Vec::from_iter(parts.iter().map(|(queue, ..)| Arc::clone(queue)));
+        let whole = Vec::from_iter(parts.iter().map(|(queue, prepared, _)| TransactionPart {
+            database: queue.database.id,
+            epoch: queue.database.epoch,
+            version: Version(prepared.version).next(),
+        }));
         let mut states = Vec::from_iter(queues.iter().map(|queue| queue.state.lock()));
         let mut sizes = Vec::new();
         for ((queue, prepared, _), state) in parts.iter().zip(&mut states) {
@@ -141,8 +160,13 @@ impl Queue {
         // No job starts before the resolution is applied, so these proposals need no driver.
         let mut outcomes = Vec::new();
         let mut drafts = Vec::new();
-        for (((.., pages), state), size) in parts.into_iter().zip(&mut states).zip(sizes) {
-            outcomes.push(add_resolution(&mut state.head, size, Some(pages)));
+        for (((queue, _, pages), state), size) in parts.into_iter().zip(&mut states).zip(sizes) {
+            outcomes.push(add_resolution(
+                &mut state.head,
+                size,
+                Some(pages),
+                queue.ties(&whole),
+            ));
             let mut layer = state.head.pending.take().expect("a commit was just added");
             layer.fill_gap(state.head.extent());
             let (proposed, below) = state.head.propose_pending(layer);
@@ -174,7 +198,12 @@ impl Queue {
     }
 }
 
-fn add_resolution(head: &mut Head, page_size: PageSize, pages: Option<PreparedPages>) -> Resolution {
+fn add_resolution(
+    head: &mut Head,
+    page_size: PageSize,
+    pages: Option<PreparedPages>,
+    ties: Vec<Record>,
+) -> Resolution {
     let (sender, outcome) = oneshot::channel();
     let (page_count, images) = pages.map_or((head.extent().page_count, Default::default()), |pages| {
         (pages.page_count, pages.images)
@@ -185,6 +214,7 @@ fn add_resolution(head: &mut Head, page_size: PageSize, pages: Option<PreparedPa
     head.add_commit(Batch::new(page_count, page_size, images.collect()));
     Prepared::resolution()
         .into_iter()
+        .chain(ties)
         .for_each(|record| head.remember(record));
     head.pending_answers
         .push(Box::new(move |at| drop(sender.send(at))));
