@@ -190,8 +190,15 @@ impl Placement {
             _ => {
                 let holder = target.chains.resolve(&arrival.database).await;
                 let holder = holder.map_err(|why| failed(target, why))?;
-                (holder.is_some_and(|id| id != arrival.database_id))
-                    .then(|| Refusal::new(OtherRoot, copy::name_taken(target, &arrival.database)))
+                let is_taken = match holder.filter(|id| *id != arrival.database_id) {
+                    Some(id) => !target
+                        .chains
+                        .has_lost(id)
+                        .await
+                        .map_err(|why| failed(target, why))?,
+                    None => false,
+                };
+                is_taken.then(|| Refusal::new(OtherRoot, copy::name_taken(target, &arrival.database)))
             }
         };
         let refusals = refusal.into_iter().collect();

@@ -18,7 +18,7 @@
 //! finds out from the seal in its archive.
 
 use super::sequence::{Added, Sequence};
-use super::{Chains, Error, Incarnation};
+use super::{Chains, Error, Incarnation, Salvage};
 use crate::base::Checkpoint;
 use object_store::path::Path;
 use orion_api::{DatabaseId, GroupName, NodeId};
@@ -102,6 +102,9 @@ pub struct Plan {
     /// inherits the packs. Since level 7.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub adopter: Option<(GroupName, Incarnation)>,
+    /// What is taken from beyond a gap at `next`. Since level 8.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub salvage: Option<Salvage>,
 }
 
 /// An incarnation that can begin.

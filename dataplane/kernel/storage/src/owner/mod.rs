@@ -43,6 +43,7 @@ mod forgotten;
 mod groups;
 mod journal;
 mod lives;
+mod lost;
 #[cfg(test)]
 mod model;
 mod moves;
@@ -51,6 +52,7 @@ mod owners;
 mod record;
 mod retained;
 mod revocations;
+mod salvage;
 mod sequence;
 mod standbys;
 mod witness;
@@ -74,6 +76,7 @@ pub use owners::{Cause, Claim, Owner};
 #[cfg(any(test, feature = "testing"))]
 pub use owners::{follows, outcome};
 pub use retained::{Location, Retained};
+pub use salvage::{Loss, LossKind, Salvage, Stray, Target};
 #[cfg(any(test, feature = "testing"))]
 pub use sequence::Added;
 pub use standbys::Standbys;

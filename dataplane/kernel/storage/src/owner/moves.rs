@@ -55,6 +55,14 @@ impl Chains {
             folder: Path::from(format!("db/{database}/moves/{:020}-{operation}", epoch.0)),
         }
     }
+
+    /// Whether any move out of `epoch` has a mailbox. One listing.
+    pub(super) async fn has_moves(&self, database: DatabaseId, epoch: Epoch) -> Result<bool, Error> {
+        let folder = Path::from(format!("db/{database}/moves"));
+        let prefix = format!("{folder}/{:020}-", epoch.0);
+        let objects = self.store().list(&folder).await?;
+        Ok(objects.iter().any(|path| path.as_ref().starts_with(&prefix)))
+    }
 }
 
 impl Mailbox {

@@ -6,6 +6,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use object_store::path::Path;
 use orion_api::{DatabaseId, DatabaseName};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use uuid::Uuid;
 
 /// How often a claim or release may lose the race for the next entry before it fails.
@@ -60,7 +61,8 @@ pub enum NameRelease {
 }
 
 impl Chains {
-    /// Makes `name` mean `database`. A name that was never used costs one request.
+    /// Makes `name` mean `database`, unless it means another one that is not [lost](Chains::is_lost). A name that was
+    /// never used costs one request.
     pub async fn claim_name(
         &self,
         name: &DatabaseName,
@@ -97,7 +99,14 @@ impl Chains {
             };
             match last.database {
                 Some(holder) if holder == database => return Ok((NameClaim::Won, highest)),
-                Some(holder) => return Ok((NameClaim::Taken(holder), highest)),
+                Some(holder) if !self.has_lost(holder).await? => {
+                    return Ok((NameClaim::Taken(holder), highest));
+                }
+                Some(holder) => {
+                    tracing::warn!(%name, database = %holder, "the database of this name was lost with its group; a new database takes its name");
+                    self.release_name(name, holder, operation).await?;
+                    number = highest + 2;
+                }
                 None if had_won || last.ends == Some(operation) => return Ok((NameClaim::Over, highest)),
                 None => number = highest + 1,
             }
@@ -109,6 +118,13 @@ impl Chains {
     pub async fn resolve(&self, name: &DatabaseName) -> Result<Option<DatabaseId>, Error> {
         let highest = self.names(name).highest().await?;
         Ok(highest.and_then(|(_, entry)| entry.database))
+    }
+
+    /// Every name that was ever claimed, sorted. One request for each 1,000 claims and releases.
+    pub async fn all_names(&self) -> Result<BTreeSet<DatabaseName>, Error> {
+        let name = |path: &Path, _| path.parts().nth(1)?.as_ref().parse().ok();
+        let names = self.store().list_after(&Path::from("names"), None, name).await?;
+        Ok(names.into_iter().collect())
     }
 
     /// The database that has `name`, or else the one that had it last. One request if it was never used.

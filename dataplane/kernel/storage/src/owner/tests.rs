@@ -246,3 +246,42 @@ async fn a_name_that_was_used_thousands_of_times_costs_few_requests() {
         }
     }
 }
+
+#[tokio::test]
+async fn only_a_database_that_its_successor_left_out_is_lost() {
+    let chains = Chains::new(Store::memory());
+    let names = ["late", "carried", "released"].map(name);
+    let owners = [(); 3].map(|()| owner(DatabaseId::random(), 1, Cause::Created));
+    for (name, first) in names.iter().zip(&owners) {
+        chains.create(name, first).await.expect("created");
+        assert!(!chains.is_lost(first).await.expect("read"), "its group lives");
+    }
+    let [late, carried, released] = &owners;
+    let next = Owner {
+        incarnation: Incarnation(2),
+        ..owner(carried.database, 2, Cause::Recovered)
+    };
+    chains.claim(&next).await.expect("claimed");
+    let mailbox = chains.mailbox(released.database, Epoch(1), Uuid::new_v4());
+    let answer = Answer::Refused(String::new());
+    mailbox.put_answer(&answer).await.expect("put");
+    let recovered = Recovered {
+        group: late.group.clone(),
+        incarnation: Incarnation(2),
+        operation: next.operation,
+        seed: String::new(),
+        index: 0,
+    };
+    chains.recover(&recovered).await.expect("recovered");
+    for (name, first) in names.iter().zip(&owners) {
+        assert_eq!(
+            chains.is_lost(first).await.expect("read"),
+            first == late,
+            "{name}"
+        );
+        let claim = chains
+            .claim_name(name, DatabaseId::random(), Uuid::new_v4())
+            .await;
+        assert_eq!(claim.expect("claimed") == NameClaim::Won, first == late, "{name}");
+    }
+}

@@ -161,7 +161,7 @@ async fn undropped_as(server: &Server, id: DatabaseId) -> Result<Option<Database
     Ok((last != id).then_some(last))
 }
 
-/// Fails unless there is evidence that a database was dropped.
+/// Fails unless there is evidence that a database was dropped, or lost with its group.
 async fn check_dropped(
     server: &Server,
     home: &Database,
@@ -176,6 +176,7 @@ async fn check_dropped(
     let unavailable = |error| Error::new(Code::Unavailable, error_chain::text(&error));
     let place = match server.chains.current(id).await.map_err(unavailable)? {
         Some(owner) if owner.is_dropped() => return Ok(()),
+        Some(owner) if server.chains.is_lost(&owner).await.map_err(unavailable)? => return Ok(()),
         Some(owner) => format!("it was last known in group \"{}\"", owner.group),
         None if was_purged(&server.chains, home, name, id)
             .await

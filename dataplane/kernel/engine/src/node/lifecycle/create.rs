@@ -7,14 +7,13 @@ use super::{DatabaseInfo, LifecycleError};
 use crate::node::{Hosted, first_entries};
 use bytes::Bytes;
 use futures::future;
-use orion_api::admin::{Controls, OperationStatus, Takeover};
+use orion_api::admin::Controls;
 use orion_api::{DatabaseId, DatabaseName, Epoch, Version};
 use orion_core::clock::now_ms;
 use orion_core::entry::{self, Kind, Limits, TokenKeys};
 use orion_core::error_chain;
 use orion_core::page::Chain;
 use orion_group::group;
-use orion_group::group::standby::TakeoverRecord;
 use orion_storage::keys::Coverage;
 use orion_storage::owner::{Cause, Claim, NameClaim, Owner};
 use std::sync::Arc;
@@ -102,7 +101,7 @@ impl Hosted {
             created = self.chains.create(&name, &first).await?;
         }
         if let NameClaim::Taken(holder) = created.name
-            && self.bury_lost(holder, &name, &first).await?
+            && self.free_undone(holder, &name, &first).await?
         {
             created = self.chains.create(&name, &first).await?;
         }
@@ -121,7 +120,9 @@ impl Hosted {
             Claim::Won => {}
             // The same operation may have made it in another group.
             Claim::AlreadyOurs(owner) if self.is_own(owner) => {}
-            Claim::AlreadyOurs(owner) if self.was_own(owner) => return Err(LifecycleError::Lost(name)),
+            Claim::AlreadyOurs(owner) if self.chains.is_lost(owner).await? => {
+                return Err(LifecycleError::Lost(name));
+            }
             // Or another one completed it as its own, when only the name was there.
             Claim::AlreadyOurs(_) | Claim::Lost(_) => return Err(LifecycleError::Exists(name)),
         }
@@ -150,7 +151,7 @@ impl Hosted {
         let created = self.commit_create(made, &name, settings, keys, imported).await;
         if created.is_err() && self.group.catalog.has_ended() {
             // Nobody would ever free the name.
-            self.undo(made, &name, &first, Epoch(1)).await?;
+            self.undo(made, &name, &first).await?;
             self.purge_unmade(made).await;
         }
         created?;
@@ -233,21 +234,6 @@ impl Hosted {
         (&owner.group, owner.incarnation) == (&self.group.name, self.group.incarnation)
     }
 
-    /// Whether an owner is this group in an earlier incarnation.
-    fn was_own(&self, owner: &Owner) -> bool {
-        owner.group == self.group.name && owner.incarnation < self.group.incarnation
-    }
-
-    /// Whether this group has finished taking over the incarnation of `owner`. A database that is still
-    /// owned by that incarnation was not in its archive.
-    fn has_taken_over(&self, owner: &Owner) -> bool {
-        let record = self.group.catalog.setting::<TakeoverRecord>(owner.group.as_str());
-        let is_done = |it: Takeover| {
-            (it.status, it.source_incarnation) == (OperationStatus::Completed, owner.incarnation.0)
-        };
-        record.is_some_and(|record| is_done(record.takeover))
-    }
-
     /// Whether the object store has a group of this name and incarnation that one of this group's members
     /// founded.
     pub async fn store_knows_group(&self) -> Result<bool, LifecycleError> {
@@ -258,10 +244,8 @@ impl Hosted {
         Ok(founder.is_some_and(|founder| self.group.ever_had(founder) != Some(false)))
     }
 
-    /// Drops a database that an earlier incarnation, or a group that this one took over, created and lost
-    /// before it was archived. Its base may hold pages and idempotency records of lost writes, which a new
-    /// database must never inherit. Returns false if the holder is not such a database.
-    async fn bury_lost(
+    /// Frees a name whose holder this group has dropped, and has no tombstone of. Returns false for any other holder.
+    async fn free_undone(
         &self,
         holder: DatabaseId,
         name: &DatabaseName,
@@ -270,39 +254,20 @@ impl Hosted {
         if self.group.catalog.get(holder).is_some() {
             return Ok(false);
         }
-        if self.has_dropped(holder).await? {
-            // An earlier release claimed the name again for a create that was repeated.
-            self.chains.release_name(name, holder, first.operation).await?;
-            return Ok(true);
-        }
-        let Some(owner) = self.chains.current(holder).await? else {
-            return Ok(false);
-        };
-        let is_ours = owner.group == self.group.name;
-        if is_ours && owner.is_dropped() {
-            // CRASH: within `undo`.
-            self.chains.release_name(name, holder, first.operation).await?;
-            return Ok(true);
-        }
-        if owner.cause != Cause::Created || !(self.was_own(&owner) || self.has_taken_over(&owner)) {
+        // An earlier release claimed the name again for a create that was repeated, or `undo` was interrupted.
+        let is_undone = |owner: Owner| owner.group == self.group.name && owner.is_dropped();
+        if !self.has_dropped(holder).await? && !self.chains.current(holder).await?.is_some_and(is_undone) {
             return Ok(false);
         }
-        tracing::warn!(%name, database = %holder, "a database of this name was created shortly before all disks were lost, and was not recovered; a new database takes its name");
-        self.undo(holder, name, first, owner.epoch).await?;
+        self.chains.release_name(name, holder, first.operation).await?;
         Ok(true)
     }
 
     /// Says in the object store that a database that no log has is dropped, and frees its name.
-    async fn undo(
-        &self,
-        id: DatabaseId,
-        name: &DatabaseName,
-        first: &Owner,
-        epoch: Epoch,
-    ) -> Result<(), LifecycleError> {
+    async fn undo(&self, id: DatabaseId, name: &DatabaseName, first: &Owner) -> Result<(), LifecycleError> {
         let end = Owner {
             database: id,
-            epoch: epoch.next(),
+            epoch: first.epoch.next(),
             cause: Cause::Dropped,
             ..first.clone()
         };
