@@ -38,7 +38,7 @@ use orion_raft::peer::wire::KnownGroup;
 use orion_raft::peer::{self, Peers};
 use orion_storage::base::Bases;
 use orion_storage::overlay::{PageCache, Pages};
-use orion_storage::owner::{Chains, GroupHistory, Incarnation};
+use orion_storage::owner::{Chains, GroupHistory, Incarnation, Loss};
 use orion_storage::store::Store;
 use orion_storage::{base, overlay};
 
@@ -119,7 +119,7 @@ struct Report {
     snapshot_index: Option<u64>,
     /// The index of the last log entry that was replayed.
     last_index: Option<u64>,
-    /// Why the replay ended at that index.
+    /// Why the replay ended, or the first gap or damage that it has met.
     ends: Option<String>,
     /// The writes that a recovery may lose although their durability covers them, and where they are.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -130,6 +130,16 @@ struct Report {
     databases: Vec<Recovered>,
     /// The names of the databases whose pages are lost. They are not listed in `databases`.
     lost: Vec<String>,
+    /// What a gap or damage in the archive costs each database, with the worst first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    gap_losses: Vec<GapLoss>,
+}
+
+/// What a gap costs one database.
+#[derive(Debug, Serialize)]
+struct GapLoss {
+    name: String,
+    loss: String,
 }
 
 /// The recovered state of one database.
@@ -461,6 +471,11 @@ async fn report(
         });
     }
     recovered.sort_by(|a, b| a.name.cmp(&b.name));
+    let losses = replayed.map_or(&[][..], Replayed::losses);
+    let gap_loss = |loss: &Loss| GapLoss {
+        name: loss.name.to_string(),
+        loss: loss.kind.to_string(),
+    };
     let until = replayed.map(|replayed| replayed.complete_until_ms);
     Ok(Report {
         group: recovery.group.to_string(),
@@ -469,12 +484,13 @@ async fn report(
         complete_until_ms: until,
         loss_window_ms: until.map(|until| now_ms().saturating_sub(until)),
         snapshot_index: replayed.and_then(|replayed| Some(replayed.snapshot.as_ref()?.index)),
-        last_index: replayed.and_then(|replayed| replayed.next.checked_sub(1)),
+        last_index: replayed.and_then(Replayed::last_index),
         ends: replayed.map(ends),
         may_lose: replayed.and_then(Replayed::missing_writes),
         standby: replayed.and_then(|replayed| Some(replayed.state.catalog().remote_standby()?.group)),
         databases: recovered,
         lost: Vec::new(),
+        gap_losses: losses.iter().map(gap_loss).collect(),
     })
 }
 
@@ -483,16 +499,17 @@ fn ends(replayed: &Replayed) -> String {
         End::Newest => "this is the newest entry in the archive".into(),
         End::Seal(operation) => format!("the archive was sealed by recovery {operation}"),
         End::Gap { found } => format!(
-            "GAP: entries {} to {} are missing from the archive, so they and all later entries are lost",
+            "GAP: entries {} to {} are missing from the archive; what is intact after them is recovered",
             replayed.next,
             found - 1
         ),
         End::Damaged(what) => {
-            format!("DAMAGED: {what}; the entries in that object and all later entries are lost")
+            format!("DAMAGED: {what}; what is intact after that object is recovered")
         }
-        End::Planned => {
-            "an earlier attempt at this recovery ended here, so later entries are left out".into()
-        }
+        End::Planned => match replayed.defect() {
+            Some(defect) => format!("an earlier attempt at this recovery has fixed its plan when {defect}"),
+            None => "an earlier attempt at this recovery ended here, so later entries are left out".into(),
+        },
     }
 }
 
@@ -513,6 +530,9 @@ fn rows(report: &Report) -> Rows {
         let note =
             format!("group \"{standby}\" in another root may have later writes, or may have taken over");
         rows.add(line("standby", note));
+    }
+    for GapLoss { name, loss } in &report.gap_losses {
+        rows.add(line("LOSS", format!("{name} {loss}")));
     }
     let mut rows = rows.then(Rows::new(&["DATABASE", "VERSION", "SIZE", "CHECKSUM"]));
     for database in &report.databases {

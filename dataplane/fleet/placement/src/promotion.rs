@@ -285,11 +285,16 @@ impl Placement {
                 .iter()
                 .any(|it| it.database == owner.database)
         };
-        if catalog.get(owner.database).is_none_or(|it| !it.holds_name()) && !is_arriving() {
-            let why = archive
-                .end
-                .defect()
-                .unwrap_or_else(|| "the group was lost before it archived the database".to_owned());
+        let is_archived = catalog
+            .get(owner.database)
+            .is_some_and(|known| known.holds_name())
+            || is_arriving();
+        // A forced takeover may find the database beyond a gap.
+        if !is_archived && (archive.end.defect().is_none() || !request.force) {
+            let why = archive.end.defect().map_or_else(
+                || "the group was lost before it archived the database".to_owned(),
+                |defect| format!("{defect}; a forced promotion takes what is intact after that"),
+            );
             return Err(refused(
                 name,
                 &format!("it is not in the log archive of group \"{source}\": {why}"),

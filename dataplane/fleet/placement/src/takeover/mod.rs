@@ -26,7 +26,7 @@ use orion_core::clock::now_ms;
 use orion_core::entry::{self, MoveStep, MoveTerms, Offer, TokenKeys, keys_at_target};
 use orion_engine::node::Hosted;
 use orion_engine::standby::{Archive, Follower};
-use orion_group::archive::{self, End, Tail, Takeover};
+use orion_group::archive::{self, End, Replayed, Tail, Takeover};
 use orion_group::group::copies::Departure;
 use orion_group::group::moves::MoveRecord;
 use orion_group::group::standby::TakeoverRecord;
@@ -49,6 +49,9 @@ const AT_ONCE: usize = 32;
 
 /// LIMIT: the further databases that are taken at that time because requests wait for them.
 const WANTED_AT_ONCE: usize = 96;
+
+/// LIMIT: the losses that the record of a takeover names.
+const LOSSES_SHOWN: usize = 50;
 
 /// Why an attempt ended early.
 #[derive(Debug, thiserror::Error)]
@@ -269,6 +272,7 @@ impl Job {
         }
         let complete_until_ms = takeover.replayed.complete_until_ms;
         self.record.takeover.complete_until_ms = (complete_until_ms > 0).then_some(complete_until_ms);
+        self.name_losses(takeover.replayed).await?;
         self.continue_takeovers(&takeover).await?;
         self.is_heir = failover::is_taking_over(takeover.replayed.state.catalog());
         self.inherit(&takeover, &takeover.replayed.state.databases())
@@ -299,6 +303,28 @@ impl Job {
             .finish(remainder, &self.target.group, delete_at_ms)
             .await?;
         fail::fail_point!("takeover::after_seed");
+        Ok(())
+    }
+
+    /// Records what a gap in the archive has cost, before the promotion that waits for its database can complete.
+    async fn name_losses(&mut self, replayed: &Replayed) -> Result<(), Stop> {
+        let losses = replayed.losses();
+        let Some(defect) = replayed.defect().filter(|_| !losses.is_empty()) else {
+            return Ok(());
+        };
+        let mut parts = vec![replayed.missing_writes().unwrap_or(defect)];
+        parts.extend(losses.iter().take(LOSSES_SHOWN).map(ToString::to_string));
+        if losses.len() > LOSSES_SHOWN {
+            parts.push(format!("the leader's log has all {} losses", losses.len()));
+        }
+        let may_lose = Some(parts.join("; "));
+        if self.record.takeover.may_lose != may_lose {
+            for loss in losses {
+                tracing::warn!(source = %self.source(), "after a gap in the log archive, {loss}");
+            }
+            self.record.takeover.may_lose = may_lose;
+            self.save().await?;
+        }
         Ok(())
     }
 

@@ -6,8 +6,8 @@
 //!
 //! 1. Write `groups/<group>/taken/<n>`, which ends incarnation n. Its members see the record when they start.
 //! 2. Seal the archive of n. A leader of n that is still running finds the seal when it writes its next
-//!    object, and stops serving. Replay the archive through the state machine, up to the seal or the first
-//!    gap.
+//!    object, and stops serving. Replay the archive through the state machine, up to the seal. After a gap,
+//!    [`salvage`] takes what is still intact.
 //! 3. Write the plan, `groups/<group>/planned/<n+1>`. It records where the replay ended and the checkpoint
 //!    that each database starts from. That is the checkpoint that the log names, or a newer one if the base
 //!    is ahead of the archive or the named one is gone. The plan also lists the databases that have no usable
@@ -46,7 +46,8 @@ use orion_core::error_chain;
 use orion_storage::base::{Bases, Checkpoint};
 use orion_storage::overlay::{Pages, Snapshot};
 use orion_storage::owner::{
-    self, Cause, Chains, Claim, Founding, Incarnation, Owner, Plan, Recovered, RecoveryRequest, Taking,
+    self, Cause, Chains, Claim, Founding, Incarnation, Owner, Plan, Recovered, RecoveryRequest, Salvage,
+    Taking,
 };
 use orion_storage::store::Store;
 use std::collections::{BTreeSet, HashMap};
@@ -66,7 +67,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(300);
 const WATCHED: Duration = Duration::from_secs(3);
 
 /// The number of databases that are processed concurrently. Each needs about seventy sequential requests.
-const AT_ONCE: usize = 64;
+pub(super) const AT_ONCE: usize = 64;
 
 /// LIMIT: how many of those may have changes that are not [small](materialize::is_small). Each takes up to 50
 /// MiB of memory.
@@ -123,17 +124,88 @@ impl Recovery {
         {
             return Err(Error::NeverBegun(self.group.clone()));
         }
-        self.replay(incarnation, u64::MAX).await
+        let replayed = self.replay(incarnation, u64::MAX, self.uncached()).await?;
+        let salvaged = self.salvaged(incarnation, &replayed, self.uncached()).await?;
+        Ok(salvaged.unwrap_or(replayed))
     }
 
-    async fn replay(&self, incarnation: Incarnation, upto: u64) -> Result<Replayed, Error> {
-        // Cached pages would keep `read_what_is_needed` from noticing that a base has lost them.
-        let pages = Arc::new(self.pages.without_cache());
-        let chain = self.chain(incarnation);
-        let mut replayed = replayed::replay(&chain, pages, &self.dir, upto).await?;
-        salvage::after_defect(&chain, &mut replayed).await?;
+    /// Cached pages would keep `read_what_is_needed` from noticing that a base has lost them.
+    fn uncached(&self) -> Arc<Pages> {
+        Arc::new(self.pages.without_cache())
+    }
+
+    /// Replays up to the first gap, or to index `upto`.
+    async fn replay(
+        &self,
+        incarnation: Incarnation,
+        upto: u64,
+        pages: Arc<Pages>,
+    ) -> Result<Replayed, Error> {
+        let replayed = replayed::replay(&self.chain(incarnation), pages, &self.dir, upto).await?;
         moves::attach_claimed(&self.chains, (&self.group, incarnation), &replayed).await?;
         Ok(replayed)
+    }
+
+    /// Replays exactly the entries before `next`, and then what `salvage` takes from beyond them.
+    async fn replay_exactly(
+        &self,
+        incarnation: Incarnation,
+        next: u64,
+        salvage: Option<&Salvage>,
+        pages: Arc<Pages>,
+    ) -> Result<Replayed, Error> {
+        let mut replayed = self.replay(incarnation, next, pages).await?;
+        must_reach(&replayed, next)?;
+        if let Some(salvage) = salvage {
+            salvage::apply(self, &self.chain(incarnation), &mut replayed, salvage).await?;
+            moves::attach_claimed(&self.chains, (&self.group, incarnation), &replayed).await?;
+        }
+        Ok(replayed)
+    }
+
+    /// If `found` has ended at a gap or at damage, returns a state that also has what is intact beyond.
+    async fn salvaged(
+        &self,
+        incarnation: Incarnation,
+        found: &Replayed,
+        pages: Arc<Pages>,
+    ) -> Result<Option<Replayed>, Error> {
+        let Some(defect) = found.end.defect().filter(|_| found.next > 0) else {
+            return Ok(None);
+        };
+        let trial = self
+            .replay_exactly(incarnation, found.next, None, self.uncached())
+            .await?;
+        let salvage = salvage::decide(self, &self.chain(incarnation), trial, defect).await?;
+        let mut replayed = self
+            .replay_exactly(incarnation, found.next, Some(&salvage), pages)
+            .await?;
+        replayed.end = found.end.clone();
+        Ok(Some(replayed))
+    }
+
+    /// Returns the state to recover from the sealed archive that `found` has read, unless that is `found` itself. An
+    /// existing plan decides, because its attempt may have read more or less, and may have changed the owner chains.
+    pub(super) async fn final_state(
+        &self,
+        old: Incarnation,
+        found: &Replayed,
+        pages: Arc<Pages>,
+    ) -> Result<Option<Replayed>, Error> {
+        let other = match self.chains.planned(&self.group, Incarnation(old.0 + 1)).await? {
+            Some(plan) if follows(found, &plan) => None,
+            Some(plan) => {
+                let next = plan.next.unwrap_or(found.next);
+                Some(
+                    self.replay_exactly(old, next, plan.salvage.as_ref(), pages)
+                        .await?,
+                )
+            }
+            None => self.salvaged(old, found, pages).await?,
+        };
+        let replayed = other.as_ref().unwrap_or(found);
+        moves::claim_adopted(&self.chains, (&self.group, old), replayed).await?;
+        Ok(other)
     }
 
     /// Whether the archive of an incarnation is still growing, which means that a leader is accepting writes.
@@ -284,8 +356,11 @@ impl Recovery {
         // INVARIANT: a resumed attempt (`known` is 0) accepts a gap or damage only after several checks.
         // Tested by `a_second_attempt_does_not_end_the_archive_where_it_was_garbled`.
         let is_short = |seen: &Replayed| known == 0 && matches!(seen.end, End::Gap { .. } | End::Damaged(_));
-        let replayed =
-            until_confirmed(|| self.inspect(old), |seen| seen.as_ref().is_ok_and(is_short)).await?;
+        let replayed = until_confirmed(
+            || self.replay(old, u64::MAX, self.uncached()),
+            |seen| seen.as_ref().is_ok_and(is_short),
+        )
+        .await?;
         self.must_be_archived(&replayed)?;
         must_reach(&replayed, known)?;
         if sealed > 0 && replayed.end == End::Newest {
@@ -293,15 +368,15 @@ impl Recovery {
             must_reach(&replayed, sealed.max(replayed.next + 1))?;
         }
         fail::fail_point!("recover::after_seal");
-        moves::claim_adopted(&self.chains, (&self.group, old), &replayed).await?;
         let new = Incarnation(old.0 + 1);
+        let other = self.final_state(old, &replayed, self.uncached()).await?;
+        let mut replayed = other.unwrap_or(replayed);
         let plan = self.plan(&replayed, (new, taking.operation), true).await?;
-        let Some(next) = plan.next.filter(|next| *next != replayed.next) else {
-            return Ok((replayed, plan));
-        };
-        // Another attempt wrote the plan from a shorter or longer replay. Replay to the same index.
-        let replayed = self.replay(old, next).await?;
-        must_reach(&replayed, next)?;
+        if !follows(&replayed, &plan) {
+            // Another attempt has written its plan meanwhile.
+            let other = self.final_state(old, &replayed, self.uncached()).await?;
+            replayed = other.unwrap_or(replayed);
+        }
         Ok((replayed, plan))
     }
 
@@ -330,6 +405,7 @@ impl Recovery {
             dropped: lost.into_iter().map(|lost| lost.database).collect(),
             on_demand: false,
             adopter: None,
+            salvage: replayed.salvage.clone(),
         };
         Ok(self.chains.plan(&self.group, new, &plan).await?)
     }
@@ -392,45 +468,8 @@ impl Recovery {
             }
             Some(_) => {}
         }
-        let check = || self.find_base(database);
-        let choice = until_confirmed(check, |choice| matches!(choice, Ok(Choice::Lost(_)))).await?;
-        let reached = match &choice {
-            Choice::From(from) => from.version,
-            Choice::Nothing | Choice::Lost(_) => Version(0),
-        };
-        let snapshot = database.published.load_full();
-        for named in replayed.salvaged.get(&database.id).into_iter().flatten().rev() {
-            match self
-                .newest_with(named, &snapshot, reached.max(snapshot.version))
-                .await
-            {
-                Ok(Some(from)) => return Ok(Choice::From(from)),
-                Err(error) if !error.is_loss() => return Err(error),
-                Ok(None) | Err(_) => {}
-            }
-        }
-        Ok(choice)
-    }
-
-    /// The image `named`, or the newest checkpoint of its base, if that is readable and newer than `reached`.
-    async fn newest_with(
-        &self,
-        named: &Checkpoint,
-        snapshot: &Arc<Snapshot>,
-        reached: Version,
-    ) -> Result<Option<Checkpoint>, Error> {
-        let there = match named.is_packed() {
-            true => vec![*named],
-            false => self.bases().checkpoints(named.database, named.epoch).await?,
-        };
-        let newest = there.into_iter().max_by_key(|checkpoint| checkpoint.version);
-        match newest.filter(|checkpoint| checkpoint.version > reached) {
-            Some(from) => self
-                .read_what_is_needed(snapshot, from)
-                .await
-                .map(|()| Some(from)),
-            None => Ok(None),
-        }
+        let check = || self.find_base(replayed, database);
+        until_confirmed(check, |choice| matches!(choice, Ok(Choice::Lost(_)))).await
     }
 
     /// Whether a database without an owner chain was purged. A drop releases the name long before the purge,
@@ -442,7 +481,7 @@ impl Recovery {
         Ok(self.chains.was_released(&database.name, database.id).await?)
     }
 
-    async fn find_base(&self, database: &Database) -> Result<Choice, Error> {
+    async fn find_base(&self, replayed: &Replayed, database: &Database) -> Result<Choice, Error> {
         let snapshot = database.published.load_full();
         let named = snapshot.checkpoint.as_deref().copied();
         let image = named.filter(Checkpoint::is_packed);
@@ -456,11 +495,15 @@ impl Recovery {
             Some(image) => Ok(vec![image]),
             None => self.bases().checkpoints(database.id, database.base_epoch()).await,
         };
-        let there = match there.map_err(Error::from) {
+        let mut there = match there.map_err(Error::from) {
             Ok(there) => there,
             Err(error) if error.is_loss() => return lost(snapshot.version),
             Err(error) => return Err(error),
         };
+        if replayed.salvage.is_some() {
+            // The salvage has seen the newer checkpoints, and they would split a transaction or are damaged.
+            there.retain(|checkpoint| checkpoint.version <= snapshot.version);
+        }
         let from = match starting_point(snapshot.version, named, &there) {
             Ok(Some(from)) => from,
             Ok(None) => return Ok(Choice::Nothing),
@@ -481,7 +524,11 @@ impl Recovery {
     ///
     /// INVARIANT: a base that lost a table does not prevent the recovery of other databases. Tested by
     /// `a_database_that_lost_a_page_under_a_change_is_given_up_only_on_request`.
-    async fn read_what_is_needed(&self, snapshot: &Arc<Snapshot>, from: Checkpoint) -> Result<(), Error> {
+    pub(super) async fn read_what_is_needed(
+        &self,
+        snapshot: &Arc<Snapshot>,
+        from: Checkpoint,
+    ) -> Result<(), Error> {
         self.bases().header(&from).await?;
         let snapshot = self.at_checkpoint(snapshot, Some(from)).await?;
         Ok(materialize::check(&self.pages, &snapshot).await?)
@@ -529,7 +576,7 @@ impl Recovery {
                     true => self.carry_or_give_up(&database, from, new, plan).await,
                     false => match self.promoted_after_release(&database).await? {
                         Some(owner) => Err(Error::OwnedByOtherGroup(Box::new(owner))),
-                        None => return Ok(database),
+                        None => return self.complete_drop(database, new, plan.operation).await,
                     },
                 };
                 match carried {
@@ -588,6 +635,25 @@ impl Recovery {
         let is_attached_late = database.stored_below.load(Ordering::Relaxed) >= replayed.next;
         let from = chosen.get(&database.id).copied();
         from.or_else(|| offered().filter(|_| is_attached_late))
+    }
+
+    /// Writes the tombstone of a database whose drop has reached the archive, but not the owner chain. It would
+    /// otherwise count as [lost](Chains::is_lost), and give up its name before its revocations are recorded.
+    async fn complete_drop(
+        &self,
+        database: Arc<Database>,
+        new: Incarnation,
+        operation: Uuid,
+    ) -> Result<Arc<Database>, Error> {
+        if database.unpurged_since_ms().is_some()
+            && let Some(owner) = self.chains.current(database.id).await?
+            && owner.epoch == database.epoch
+            && !owner.is_dropped()
+        {
+            let tombstone = database.tombstone(&self.group, Incarnation(new.0 - 1), operation);
+            self.chains.bury(&tombstone).await?;
+        }
+        Ok(database)
     }
 
     /// The standby that took a database which a move had released. That move cannot resume.
@@ -850,7 +916,7 @@ impl Recovery {
             // objects that this attempt replayed.
             return Ok(recovered);
         }
-        let index = replayed.next - 1;
+        let index = replayed.last_index().unwrap_or(0);
         let file = self.dir.join("seed");
         replayed.state.write_seed(index, databases, &file)?;
         let (archive_id, taken_at_ms) = (self.chain(new).archive_id, self.store.clock().latest_ms());
@@ -898,7 +964,7 @@ pub(crate) fn starting_point(
 }
 
 /// Runs `work` on the databases concurrently, logs the progress, and returns the results in order.
-async fn for_each<T, F: Future<Output = Result<T, Error>>>(
+pub(super) async fn for_each<T, F: Future<Output = Result<T, Error>>>(
     step: &str,
     databases: Vec<Arc<Database>>,
     work: impl Fn(Arc<Database>) -> F,
@@ -926,7 +992,7 @@ async fn for_each<T, F: Future<Output = Result<T, Error>>>(
 /// - A member that is still running may have deleted a checkpoint between two reads.
 /// - A single response may be corrupted in transit.
 /// - SlateDB also reports corruption when another attempt wrote a manifest first.
-async fn until_confirmed<F: Future>(
+pub(super) async fn until_confirmed<F: Future>(
     check: impl Fn() -> F,
     is_loss: impl Fn(&F::Output) -> bool,
 ) -> F::Output {
@@ -940,8 +1006,13 @@ async fn until_confirmed<F: Future>(
     check().await
 }
 
+/// Whether a state has exactly the entries that a plan names.
+pub(super) fn follows(replayed: &Replayed, plan: &Plan) -> bool {
+    plan.next.is_none_or(|next| next == replayed.next) && plan.salvage == replayed.salvage
+}
+
 /// INVARIANT: the recovery restores every entry that was ever read from the archive, or it fails.
-pub(super) fn must_reach(replayed: &Replayed, next: u64) -> Result<(), Error> {
+fn must_reach(replayed: &Replayed, next: u64) -> Result<(), Error> {
     match replayed.next < next {
         true => Err(Error::Shorter {
             known: next,

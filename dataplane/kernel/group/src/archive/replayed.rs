@@ -10,9 +10,8 @@ use futures::{StreamExt, stream};
 use openraft::entry::RaftEntry;
 use orion_api::DatabaseId;
 use orion_core::error_chain;
-use orion_storage::base::Checkpoint;
 use orion_storage::overlay::Pages;
-use orion_storage::owner::Chains;
+use orion_storage::owner::{Chains, Loss, Salvage};
 use std::collections::HashMap;
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -23,7 +22,7 @@ use uuid::Uuid;
 pub struct Replayed {
     /// The state after the last replayed entry.
     pub state: Replay,
-    /// The index after the last replayed entry.
+    /// The index after the last entry that was replayed without a gap.
     pub next: u64,
     /// The state has every write acknowledged before this time. Unix milliseconds, or 0 if unknown.
     pub complete_until_ms: u64,
@@ -33,8 +32,8 @@ pub struct Replayed {
     pub snapshot: Option<Stored>,
     /// Why the replay ended.
     pub end: End,
-    /// The images and bases that later entries name, in their order. See [`salvage`](super::salvage).
-    pub(super) salvaged: HashMap<DatabaseId, Vec<Checkpoint>>,
+    /// What the state has from beyond a gap at `next`. See [`salvage`](super::salvage).
+    pub(super) salvage: Option<Salvage>,
     /// Entries from this index on are not replayed.
     upto: u64,
 }
@@ -46,31 +45,48 @@ pub enum End {
     Newest,
     /// The replay reached the seal of this recovery operation.
     Seal(Uuid),
-    /// The next object begins at a later index. All entries after the gap are lost.
+    /// The next object begins at a later index.
     Gap {
         /// The first index of the object after the gap.
         found: u64,
     },
-    /// The next object is damaged. Its entries and all later ones are lost.
+    /// The next object is damaged.
     Damaged(String),
     /// The replay reached the end that an earlier attempt planned. Later entries are ignored.
     Planned,
 }
 
 impl Replayed {
+    /// Describes the gap or the damage that the replay has met.
+    pub fn defect(&self) -> Option<String> {
+        let salvaged = self.salvage.as_ref().map(|salvage| salvage.defect.clone());
+        salvaged.or_else(|| self.end.defect())
+    }
+
+    /// What that has cost each database, with the worst first.
+    pub fn losses(&self) -> &[Loss] {
+        self.salvage.as_ref().map_or(&[], |salvage| &salvage.losses)
+    }
+
+    /// The index of the last entry that the state has.
+    pub fn last_index(&self) -> Option<u64> {
+        let next = self.salvage.as_ref().and_then(Salvage::next);
+        next.unwrap_or(self.next).checked_sub(1)
+    }
+
     /// The acknowledged writes that this state may lack although their durability covers them, and where they
     /// are.
     pub fn missing_writes(&self) -> Option<String> {
         self.state
             .catalog()
-            .missing_from_archive(self.end.defect().as_deref())
+            .missing_from_archive(self.defect().as_deref())
     }
 
     /// Records in the policy of a database that continues this state whether it may lack acknowledged writes.
     pub(super) fn note_recovered(&self, database: &crate::group::Database) {
         self.state
             .catalog()
-            .note_recovered(database, self.end.defect().as_deref());
+            .note_recovered(database, self.defect().as_deref());
     }
 }
 
@@ -272,7 +288,7 @@ async fn begin(
                     next: newest.index + 1,
                     complete_until_ms: newest.taken_at_ms,
                     committed_ms: HashMap::new(),
-                    salvaged: HashMap::new(),
+                    salvage: None,
                     snapshot: Some(newest),
                     end: End::Newest,
                     upto: u64::MAX,
@@ -292,7 +308,7 @@ async fn begin(
         next: 0,
         complete_until_ms: 0,
         committed_ms: HashMap::new(),
-        salvaged: HashMap::new(),
+        salvage: None,
         snapshot: None,
         end: End::Newest,
         upto: u64::MAX,

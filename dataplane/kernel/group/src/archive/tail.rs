@@ -31,6 +31,8 @@ pub struct Tail {
     /// INVARIANT: every object that the group wrote and this tail has seen existed at this time. A lease that
     /// such an object renewed therefore began earlier.
     pub grew_at: Instant,
+    /// The state that a takeover's plan describes, if that is not `replayed`.
+    pub(super) planned: Option<Replayed>,
     pub(super) chain: Chain,
     pub(super) pages: Arc<Pages>,
     pub(super) dir: PathBuf,
@@ -50,6 +52,7 @@ impl Tail {
         let mut tail = Tail {
             replayed,
             grew_at: Instant::now(),
+            planned: None,
             chain,
             pages,
             dir: recovery.dir.clone(),

@@ -15,9 +15,9 @@
 //! pages, and the owner chain gives each database to exactly one of them.
 //! CRASH: every step may be repeated.
 
-use super::recover::{LARGE_AT_ONCE, must_reach};
-use super::replayed::{self, End, Replayed};
-use super::{Error, Recovery, Tail, moves, retained, salvage};
+use super::recover::{LARGE_AT_ONCE, follows};
+use super::replayed::{End, Replayed};
+use super::{Error, Recovery, Tail, moves, retained};
 use crate::group::{Database, Group, Pack, State};
 use crate::materialize;
 use futures::future::OptionFuture;
@@ -56,7 +56,7 @@ fn sample(replayed: &Replayed) -> (Vec<Arc<Database>>, bool) {
 /// Whether the archive allows an adoption. After a gap, only the owner chains know what has become of each
 /// database.
 fn allows_adoption(replayed: &Replayed) -> bool {
-    replayed.state.catalog().format_level() >= PACK_FORMAT && replayed.end.defect().is_none()
+    replayed.state.catalog().format_level() >= PACK_FORMAT && replayed.defect().is_none()
 }
 
 /// An ended incarnation whose final state is fixed.
@@ -95,14 +95,16 @@ impl<'a> Takeover<'a> {
         let (old, group) = (taking.incarnation, &recovery.group);
         tail.chain.seal(taking.operation).await?;
         tail.audit_ended().await?;
-        salvage::after_defect(&tail.chain, &mut tail.replayed).await?;
         moves::attach_claimed(&recovery.chains, (group, old), &tail.replayed).await?;
-        moves::claim_adopted(&recovery.chains, (group, old), &tail.replayed).await?;
+        tail.planned = recovery
+            .final_state(old, &tail.replayed, Arc::clone(&tail.pages))
+            .await?;
+        let replayed = tail.planned.as_ref().unwrap_or(&tail.replayed);
         let new = Incarnation(old.0 + 1);
-        let can_adopt = allows_adoption(&tail.replayed) && matches!(tail.replayed.end, End::Seal(_));
+        let can_adopt = allows_adoption(replayed) && matches!(replayed.end, End::Seal(_));
         let adopter = adopter.filter(|_| can_adopt);
-        let is_small = !sample(&tail.replayed).1;
-        let checked = is_small.then(|| recovery.plan(&tail.replayed, (new, taking.operation), false));
+        let is_small = !sample(replayed).1;
+        let checked = is_small.then(|| recovery.plan(replayed, (new, taking.operation), false));
         let is_adoptable = |checked: &Result<Plan, Error>| match checked {
             Err(Error::BasesLost(lost)) => adopter.is_some() && lost.iter().all(|lost| recovery.keeps(lost)),
             _ => false,
@@ -115,23 +117,24 @@ impl<'a> Takeover<'a> {
             None => {
                 let plan = Plan {
                     operation: taking.operation,
-                    next: Some(tail.replayed.next),
+                    next: Some(replayed.next),
                     checkpoints: Vec::new(),
                     dropped: Vec::new(),
                     on_demand: true,
                     adopter: adopter.map(|group| (group.name.clone(), group.incarnation)),
+                    salvage: replayed.salvage.clone(),
                 };
                 recovery.chains.plan(group, new, &plan).await?
             }
         };
-        if let Some(next) = plan.next.filter(|next| *next != tail.replayed.next) {
-            // Another attempt wrote the plan from a shorter or longer replay.
-            tail.replayed = replayed::replay(&tail.chain, Arc::clone(&tail.pages), &tail.dir, next).await?;
-            must_reach(&tail.replayed, next)?;
-            moves::attach_claimed(&recovery.chains, (group, old), &tail.replayed).await?;
+        if !follows(replayed, &plan) {
+            // Another attempt has written its plan meanwhile.
+            tail.planned = recovery
+                .final_state(old, &tail.replayed, Arc::clone(&tail.pages))
+                .await?;
         }
         Ok(Takeover {
-            replayed: &tail.replayed,
+            replayed: tail.planned.as_ref().unwrap_or(&tail.replayed),
             grew_at: tail.grew_at,
             recovery,
             taking,

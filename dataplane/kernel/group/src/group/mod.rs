@@ -8,6 +8,7 @@
 
 mod acting;
 mod adoption;
+mod after_gap;
 mod archived;
 mod batches;
 mod catalog;
@@ -65,6 +66,7 @@ mod usage;
 mod without_store;
 mod write_regions;
 
+pub(crate) use after_gap::Restart;
 pub use archived::Superseded;
 pub use catalog::{Catalog, place};
 pub use change::{Change, ChangeLock, NameLocks, to_its_end};

@@ -1032,6 +1032,7 @@ async fn gives_up_what_lost_a_table(was_planned: bool) {
         };
         let plan = Plan {
             adopter: None,
+            salvage: None,
             on_demand: false,
             operation: taking.operation,
             next: Some(node.home.group.archived_below()),
@@ -1319,6 +1320,7 @@ async fn the_planned_state_is_recovered_despite_later_writes() {
     let snapshot = group.catalog.find("app").expect("there").published.load_full();
     let plan = Plan {
         adopter: None,
+        salvage: None,
         on_demand: false,
         operation: taking.operation,
         next: Some(group.archived_below()),
