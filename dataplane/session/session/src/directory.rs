@@ -208,10 +208,20 @@ impl Directory {
         self.routes.remove_if(name, |known| known.value.id != id);
     }
 
-    /// Where the requests about a database go, also if it was dropped.
+    /// Where the requests about a database go, also if it was dropped. `None` also if its incarnation has ended. No
+    /// record says which group has a tombstone then, and a group of the old name may be a new, empty one.
     pub async fn route_to_id(&self, id: DatabaseId, need: Need) -> Result<Option<Redirect>, Error> {
-        let owner = self.limited(Asker::Trusted, self.chains.current(id)).await?;
-        match owner.filter(|owner| owner.cause != Cause::OtherRoot) {
+        let read = async {
+            Ok(match self.chains.current(id).await? {
+                Some(owner)
+                    if owner.cause == Cause::OtherRoot || self.chains.is_succeeded(&owner).await? =>
+                {
+                    None
+                }
+                owner => owner,
+            })
+        };
+        match self.limited(Asker::Trusted, read).await? {
             Some(owner) => self.route_to_group(&owner.group, need).await,
             None => {
                 self.charge(Asker::Trusted);
@@ -389,8 +399,10 @@ impl Directory {
             let owner = match current {
                 // The group keeps forwarding after it has freed the name.
                 Some(foreign) if has_left_root => self.last_owner_before(&foreign).await?,
-                Some(owner) if !owner.is_dropped() && !is_released => Some(owner),
-                _ => None,
+                Some(owner) if owner.is_dropped() || is_released || self.chains.is_lost(&owner).await? => {
+                    None
+                }
+                owner => owner,
             };
             Ok(owner.map(|owner| Owned {
                 id,

@@ -210,7 +210,7 @@ impl Cover {
         match subject {
             Subject::Database(name) => self.to_database(name, parts, need).await,
             Subject::Namesake(name, id) => {
-                let found = self.namesakes(&name, parts, need).with_id(id).await?;
+                let found = self.namesakes(parts, need).with_id(id, Some(&name)).await?;
                 self.to_found(found, &name, parts, need).await
             }
             Subject::Operation(name, id) => {
@@ -245,11 +245,10 @@ impl Cover {
         }
     }
 
-    fn namesakes<'a>(&'a self, name: &'a DatabaseName, parts: &'a Parts, need: Need) -> Namesakes<'a> {
+    fn namesakes<'a>(&'a self, parts: &'a Parts, need: Need) -> Namesakes<'a> {
         Namesakes {
             node: &self.placement.node,
             listing: self.listing(parts),
-            name,
             need,
         }
     }
@@ -266,14 +265,20 @@ impl Cover {
 
     /// To the server that has the source of a restore.
     async fn to_source(&self, restore: &StartRestore, parts: &Parts, need: Need) -> Route {
+        let namesakes = self.namesakes(parts, need);
         let name = match &restore.source {
-            RestoreSource::Id(id) => return Ok(self.fleet.directory.route_to_id(*id, need).await?),
+            RestoreSource::Id(id) => {
+                return match namesakes.with_id(*id, None).await? {
+                    Found::Here | Found::Nowhere => Ok(None),
+                    Found::At(to) => Ok(Some(to)),
+                    Found::Unsure(error) => Err(error),
+                };
+            }
             RestoreSource::Name(name) | RestoreSource::Dropped(name) => name,
         };
-        let namesakes = self.namesakes(name, parts, need);
         let found = match (&restore.source, restore.time_ms) {
-            (RestoreSource::Dropped(_), _) => namesakes.last_dropped().await?,
-            (_, Some(time_ms)) => namesakes.at_time(time_ms).await?,
+            (RestoreSource::Dropped(_), _) => namesakes.last_dropped(name).await?,
+            (_, Some(time_ms)) => namesakes.at_time(name, time_ms).await?,
             (_, None) => Found::Nowhere,
         };
         self.to_found(found, name, parts, need).await
@@ -338,7 +343,7 @@ impl Cover {
             };
         }
         // The name is free, so a group that is down must not hold up a client that asks before it creates.
-        match self.namesakes(&name, parts, need).last_dropped().await? {
+        match self.namesakes(parts, need).last_dropped(&name).await? {
             Found::At(to) => Ok(Some(to)),
             Found::Here | Found::Nowhere | Found::Unsure(_) => Ok(None),
         }
