@@ -19,7 +19,9 @@ mod dropped;
 mod encryption;
 mod fleet;
 mod fleet_costs;
+mod gaps;
 mod large;
+mod lost_groups;
 mod many;
 mod mixed;
 #[path = "../support/mysql.rs"]

@@ -5,9 +5,9 @@ use super::tables::groups;
 use crate::cli::output::Format;
 use anyhow::{Context, bail};
 use futures::{StreamExt, stream};
-use orion_api::GroupName;
-use orion_api::admin::{ChangePlacement, DrainStatus, Group};
+use orion_api::admin::{ChangePlacement, Database, DatabaseState, DrainStatus, Group, StartMove};
 use orion_api::client::Client;
+use orion_api::{Code, GroupName};
 use std::io::{IsTerminal, Write};
 
 #[derive(Debug, clap::Args)]
@@ -52,26 +52,17 @@ pub(super) async fn run(
         ..ChangePlacement::default()
     };
     let mut group = client.change_placement(&options.name, &change).await?;
-    // The servers move databases only to their own groups, so this command starts the other moves.
-    if let Some((request, target)) = &remote {
+    if let Some((request, Some(target))) = &remote
+        && !is_within_reach(client, target, &request.target_group).await?
+    {
         let mut databases = client.all_databases(false).await?;
         databases.retain(|database| database.group == options.name);
         let concurrency = group
             .placement
             .as_ref()
             .map_or(1, |it| it.concurrent_moves as usize);
-        let one = async |database: &orion_api::admin::Database| {
-            let started = moves::start(
-                client,
-                target.as_ref(),
-                &database.name,
-                database.operation,
-                request,
-            );
-            moves::check_outcome(&moves::wait(client, started.await?, |_| ()).await?)
-        };
         let results: Vec<_> = stream::iter(&databases)
-            .map(one)
+            .map(|database| move_out(client, target, database, request))
             .buffer_unordered(concurrency)
             .collect()
             .await;
@@ -90,6 +81,48 @@ pub(super) async fn run(
         eprintln!("The drain waits: {waiting}.");
     }
     format.print(&group, |group| groups(std::slice::from_ref(group)), out)
+}
+
+/// Whether the source's servers move databases to the target by themselves, because it is one of their own groups or
+/// is in their fleet. A group of that name with other members is a different one.
+async fn is_within_reach(source: &Client, target: &Client, name: &GroupName) -> anyhow::Result<bool> {
+    let Ok(known) = source.clone().fleet_wide().get_group(name).await else {
+        return Ok(false);
+    };
+    let meant = target.get_group(name).await?;
+    Ok(known.members.iter().any(|member| meant.node == Some(member.node)))
+}
+
+/// Moves a database of the listing. It is no failure if another request moves or drops it first.
+async fn move_out(
+    client: &Client,
+    target: &Client,
+    listed: &Database,
+    request: &StartMove,
+) -> anyhow::Result<()> {
+    let name = &listed.name;
+    let moved = async {
+        let started = moves::start(client, Some(target), name, listed.operation, request).await?;
+        moves::check_outcome(&moves::wait(client, started, |_| ()).await?)
+    };
+    let Err(failure) = moved.await else {
+        return Ok(());
+    };
+    loop {
+        let database = match moves::patiently(|| client.get_database(name)).await {
+            Ok(database) => database,
+            Err(error) if error.code() == Some(Code::DatabaseNotFound) => return Ok(()),
+            Err(_) => return Err(failure),
+        };
+        let has_left = matches!(database.state, DatabaseState::Dropped | DatabaseState::Released);
+        if has_left || (database.id, &database.group) != (listed.id, &listed.group) {
+            return Ok(());
+        }
+        if database.operation.is_none() {
+            return Err(failure);
+        }
+        tokio::time::sleep(POLL).await;
+    }
 }
 
 async fn wait(client: &Client, started: &Group) -> anyhow::Result<Group> {
