@@ -85,3 +85,39 @@ def test_a_partial_replica_keeps_reading_its_own_version(db, tmp_path, strategy)
     assert rows(client, "SELECT sum(n) FROM t") == [(2000,)]
     assert client.pull()
     assert rows(client, "SELECT sum(n) FROM t") == [(2800,)]
+
+
+SHOP = """
+CREATE TABLE account (id TEXT PRIMARY KEY, balance INTEGER);
+CREATE TABLE payment (id TEXT PRIMARY KEY, amount INTEGER, account REFERENCES account ON DELETE CASCADE ON UPDATE CASCADE);
+CREATE TRIGGER book AFTER INSERT ON payment BEGIN UPDATE account SET balance = balance + new.amount; END;
+CREATE TABLE note (text);
+INSERT INTO account VALUES ('a', 0); INSERT INTO payment VALUES ('p', 5, 'a'); INSERT INTO note VALUES ('one'), ('two')
+"""
+
+
+@pytest.mark.parametrize(
+    ("statements", "refusal"),
+    [
+        (["INSERT INTO payment VALUES ('q', 10, 'a')"], None),
+        (["INSERT OR REPLACE INTO account VALUES ('a', 1)"], None),
+        (["PRAGMA foreign_keys = ON", "UPDATE account SET id = 'b'"], None),
+        (["PRAGMA foreign_keys = ON", "DELETE FROM account"], None),
+        (["INSERT INTO note VALUES ('three')", "DELETE FROM account"], "FOREIGN KEY"),
+        (["UPDATE account SET balance = 1", "DELETE FROM note WHERE text = 'two'"], "primary key"),
+    ],
+)
+def test_a_push_gives_the_server_the_rows_of_the_client_or_none(db, tmp_path, statements, refusal):
+    db.script(SHOP)
+    client = turso.sync.connect(str(tmp_path / "local.db"), db.url)
+    queries = [f"SELECT * FROM {table} ORDER BY 1" for table in ("account", "payment", "note")]
+    expected = [rows(client, query) for query in queries]
+    for sql in statements:
+        write(client, sql)
+    if refusal:
+        with pytest.raises(Exception, match=refusal):
+            client.push()
+    else:
+        client.push()
+        expected = [rows(client, query) for query in queries]
+    assert [db.rows(query) for query in queries] == expected

@@ -6,6 +6,7 @@
 //! - Reports to the authorizer of the uses of tables that SQLite leaves out.
 //! - Calls of the progress handler during long operations.
 //! - Functions and table functions that are registered when a statement first names them.
+//! - Triggers that only check.
 //! - Larger blocks for the rollback journal in memory.
 //! - Pages that a reader shares with the node's cache.
 //! - A `VACUUM` that keeps all rowids, and neither reads nor journals the pages that it replaces.
@@ -176,6 +177,22 @@ const ON_DEMAND: [Addition; 4] = [
         " if( aUp[i].zFunc==lagName || aUp[i].zFunc==ntileName ) \
             if( orionAsk(db, pFunc->zName, ASK_FRAME)==(aUp[i].zFunc==lagName ? 1 : 2) ) \
               aUp[i].zFunc = pFunc->zName;",
+    ),
+];
+
+/// `src/lib.rs` describes `orion_triggers_check_only`. SQLite codes the actions of foreign keys as triggers too.
+const CHECKING_TRIGGERS: [Addition; 3] = [
+    ("\n  int nVdbeExec;", 1, " u8 bCheckOnly;"),
+    (
+        "\n  for(pStep=pStepList; pStep; pStep=pStep->pNext){",
+        1,
+        " if( db->bCheckOnly && pStep->op!=TK_SELECT && !IsView(pParse->pTriggerTab) ) continue;",
+    ),
+    // RAISE(IGNORE) only ends its trigger.
+    (
+        "\n      if( pExpr->affExpr==OE_Ignore ){",
+        1,
+        " if( pParse->db->bCheckOnly ) sqlite3VdbeAddOp0(v, OP_Halt);",
     ),
 ];
 
@@ -356,6 +373,7 @@ fn main() {
         &VISITED_ROWS,
         &LONG_OPERATIONS,
         &ON_DEMAND,
+        &CHECKING_TRIGGERS,
         &JOURNAL,
         &VACUUM,
         &STABLE_ROWIDS,

@@ -46,6 +46,10 @@ unsafe extern "C" {
     /// Sets the callback for the names of functions that the connection does not know.
     pub fn orion_on_demand(db: *mut libsqlite3_sys::sqlite3, callback: OnDemand);
 
+    /// While this is on, the triggers of tables and the actions of foreign keys leave out their writes, and
+    /// RAISE(IGNORE) skips no row.
+    pub fn orion_triggers_check_only(db: *mut libsqlite3_sys::sqlite3, is_on: c_int);
+
     /// Counts steps of a running function, and calls the progress handler now and then. Returns whether the
     /// statement must end.
     pub fn orion_is_over(db: *mut libsqlite3_sys::sqlite3, steps: u64) -> c_int;

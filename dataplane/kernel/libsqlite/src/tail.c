@@ -31,6 +31,11 @@ void orion_prepare_for_client(sqlite3 *db, int isOn){
   db->nClientExec = isOn ? db->nVdbeExec : 0;
 }
 
+void orion_triggers_check_only(sqlite3 *db, int isOn){
+  db->bCheckOnly = isOn!=0;
+  sqlite3ExpirePreparedStatements(db, 0);
+}
+
 void orion_on_demand(sqlite3 *db, int (*xNeeded)(sqlite3*, const char*, int)){
   db->xNeeded = xNeeded;
 }

@@ -24,6 +24,7 @@ use super::savepoints::Savepoints;
 use super::schema_change::SchemaChange;
 use super::shadow_index::Known;
 use super::statement::{Source, Wanted, column_bytes, columns, too_large};
+use super::sync_push::Push;
 use super::system_views::Views;
 use super::write_lock::Opening;
 use super::{Code, Error, Kind, Limits, Loss, functions, schema};
@@ -67,6 +68,7 @@ pub struct Connection {
     /// The open transaction has changed the statistics of the query planner.
     pub(super) has_analyzed: Cell<bool>,
     pub(super) rebuild: Rebuild,
+    pub(super) push: Cell<Push>,
     /// The new virtual table whose shadow tables may be written; see `shadow_tables`.
     pub(super) restored_table: RefCell<Option<String>>,
     /// A statement that writes has succeeded in the open transaction.
@@ -144,6 +146,7 @@ impl Connection {
             savepoints: RefCell::default(),
             has_analyzed: Cell::new(false),
             rebuild: Rebuild::default(),
+            push: Cell::default(),
             restored_table: RefCell::default(),
             has_written: Cell::new(false),
             is_to_write: Cell::new(false),
@@ -258,7 +261,8 @@ impl Connection {
         budget: &mut Budget,
     ) -> Result<StatementResult, Error> {
         self.enter(|connection| {
-            let result = connection.execute_once(sql, args, wanted, budget, began);
+            let run = || connection.execute_once(sql, args, wanted, budget, began);
+            let result = connection.following_push(sql, run);
             if result.is_ok() && is_begin_read_only(sql) {
                 connection.link.set_read_only(true);
             }
@@ -850,6 +854,7 @@ impl Connection {
         self.link.inputs().end_statement();
         if self.inner.is_autocommit() {
             self.end_private();
+            self.end_push();
             self.link.set_read_only(self.options.role == Role::Reader);
         }
     }

@@ -55,6 +55,7 @@ mod spool;
 mod statement;
 mod statistics;
 mod structure;
+mod sync_push;
 mod system_views;
 mod table_copy;
 mod table_info;

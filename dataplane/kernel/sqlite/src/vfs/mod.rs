@@ -65,6 +65,7 @@ mod temp_file;
 mod temp_space;
 #[cfg(test)]
 mod tests;
+mod triggers;
 
 pub(crate) use control::{cached_bytes, failure_kept_changes};
 pub use control::{
@@ -98,6 +99,7 @@ pub use table::{Rows, Table, add_table};
 pub(crate) use table_function::{TableBody, TableFunction, Values, add_table_function, holding};
 pub(crate) use temp_file::failed as scratch_failed;
 pub use temp_space::TempSpace;
+pub(crate) use triggers::{Triggers, set_triggers};
 
 /// Starts SQLite with the VFS and the heap limit. It must be called before any other use of SQLite in the
 /// process, and [`open`] calls it too. Returns false if SQLite had already started, in which case the heap is

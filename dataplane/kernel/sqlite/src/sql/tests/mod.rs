@@ -23,6 +23,7 @@ mod rebuild;
 mod results;
 mod shadow_indexes;
 mod speed;
+mod sync_push;
 mod system_views;
 mod time_to_live;
 mod transactions;
