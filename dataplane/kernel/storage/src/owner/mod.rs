@@ -13,9 +13,10 @@
 //! fleets/<fleet>/<group>            the last report of a group of a fleet; see `fleets`
 //! transactions/…                    the decisions of transactions across databases; see `decisions`
 //! history/…                         the log archives of ended and lost groups; see `retained`
+//! archive/<group>/horizon           how far the group has let the past expire; see `horizon`
 //! ```
-//! Numbers start at 1 and have no gaps. They have 20 digits, so that listings are sorted. Objects other
-//! than reports are never modified. Only the purge of a dropped database removes its owner chain, as a whole.
+//! Numbers start at 1 and have no gaps. They have 20 digits, so that listings are sorted. Only reports and
+//! horizons are ever modified. Only the purge of a dropped database removes its owner chain, as a whole.
 //!
 //! INVARIANT: epochs are created only here. Each object is written by put-if-absent, so exactly one claimant
 //! of an epoch wins and all claimants learn the same winner. This holds on every object store, even if
@@ -41,6 +42,7 @@ mod failover;
 mod fleets;
 mod forgotten;
 mod groups;
+mod horizon;
 mod journal;
 mod lives;
 mod lost;

@@ -133,6 +133,13 @@ impl Chains {
         self.owners(database).entry(1)
     }
 
+    /// A time by which an epoch was claimed, if it was. One request.
+    pub async fn claimed_by_ms(&self, database: DatabaseId, epoch: Epoch) -> Result<Option<u64>, Error> {
+        let path = self.owners(database).entry(epoch.0);
+        // Some stores tell only the second.
+        Ok(self.store().written_at_ms(&path).await?.map(|at_ms| at_ms + 999))
+    }
+
     /// The owner of one epoch, if it was claimed. One request.
     pub async fn owner_in(&self, database: DatabaseId, epoch: Epoch) -> Result<Option<Owner>, Error> {
         self.owners(database).get(epoch.0).await

@@ -20,7 +20,7 @@ pub struct Retained {
     pub location: Location,
     /// The databases that may need it, each with its last epoch in the group.
     pub databases: BTreeMap<DatabaseId, Epoch>,
-    /// When no restorable time needs it any more, in Unix milliseconds.
+    /// When no restorable time needs it any more under the retention at its end, in Unix milliseconds.
     pub delete_at_ms: u64,
     /// The numbers of an ended group's packs, which are deleted with its archive. Since level 7.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -64,6 +64,11 @@ impl Chains {
     /// Whether this archive has a record. One request.
     pub async fn is_retained(&self, retained: &Retained) -> Result<bool, Error> {
         Ok(self.store().get(&retained.path("records")).await?.is_some())
+    }
+
+    /// When the record was written, which was after the last change in its archive. One request.
+    pub async fn retained_since_ms(&self, retained: &Retained) -> Result<Option<u64>, Error> {
+        Ok(self.store().written_at_ms(&retained.path("records")).await?)
     }
 
     /// The records of the groups with this name, or of all groups. One request if there are none.

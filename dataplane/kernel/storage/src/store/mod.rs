@@ -158,6 +158,18 @@ impl Store {
         self.bounded(path, read).await
     }
 
+    /// When a small object was written, in Unix milliseconds by the store's clock. One request.
+    pub(crate) async fn written_at_ms(&self, path: &Path) -> Result<Option<u64>, Error> {
+        let read = async {
+            match self.objects.get(path).await {
+                Ok(found) => Ok(u64::try_from(found.meta.last_modified.timestamp_millis()).ok()),
+                Err(object_store::Error::NotFound { .. }) => Ok(None),
+                Err(error) => Err(error),
+            }
+        };
+        self.bounded(path, read).await
+    }
+
     /// A part of an object, or `None` if there is no such object. It is short if the object ends early.
     pub async fn get_range(&self, path: &Path, range: std::ops::Range<u64>) -> Result<Option<Bytes>, Error> {
         let read = async {
