@@ -115,7 +115,17 @@ impl Histories {
     async fn earliest_ms(&self, history: &History, max_age: Duration) -> Result<Option<u64>, Error> {
         let scratch = self.jobs.scratch(0).await?;
         let found = history.earliest_ms(&self.starts, max_age, scratch.dir()).await;
-        found.map_err(unavailable)
+        let mut earliest_ms = found.map_err(unavailable)?;
+        // A group that has inherited a tombstone deletes its packs, but is not in its owner chain.
+        let owner = history.owner();
+        for heir in self.node.hosted() {
+            if heir.group.name != owner.group && heir.group.catalog.has_tombstone(owner.database) {
+                let horizon_ms = heir.chains.recorded_horizon_ms(&heir.group.name).await;
+                let horizon_ms = horizon_ms.map_err(unavailable)?;
+                earliest_ms = earliest_ms.map(|at_ms| at_ms.max(horizon_ms));
+            }
+        }
+        Ok(earliest_ms)
     }
 
     /// Narrows what the object store has to the retention period and the life of the database.

@@ -268,12 +268,13 @@ impl Hosted {
                         .map(|pack: &group::Pack| pack.number),
                 ),
             };
-            let (store, bases) = (self.store.clone(), Arc::clone(&self.group.pages.bases));
+            let store = self.store.clone();
+            let pages = Arc::clone(&self.group.pages);
             let task = AbortOnDropHandle::new(tokio::spawn(async move {
                 let kept = retained::keep(&store, &archive).await;
                 kept.map_err(|error| error_chain::text(&error))?;
-                history::sweep_tables(&bases).await;
-                history::sweep_archives(&bases).await;
+                history::sweep_tables(&pages.bases).await;
+                history::sweep_archives(&pages).await;
                 let copy = Copied::list(&store, &archive).await;
                 let copy = copy.map_err(|error| error_chain::text(&error))?;
                 if copy.is_none() {

@@ -9,6 +9,7 @@ use orion_core::error_chain;
 use orion_group::archive::retained;
 use orion_group::group::{self, Database};
 use orion_storage::base::Bases;
+use orion_storage::overlay::Pages;
 use orion_storage::owner::Claim;
 use std::sync::Arc;
 use std::time::Duration;
@@ -85,7 +86,8 @@ impl Hosted {
         Ok(dropped.filter(|it| is_known(it)).count())
     }
 
-    /// When no restore or undrop needs the commits that have been archived so far.
+    /// When no restore needs the commits that have been archived so far. A dropped database may hold them for
+    /// longer.
     pub fn history_ends_at_ms(&self) -> u64 {
         let restorable = self.group.pages.bases.retention().map(|it| it.longest());
         let kept = restorable.unwrap_or(self.drop_retention).as_millis();
@@ -116,8 +118,8 @@ pub(super) async fn sweep_tables(bases: &Bases) {
 }
 
 /// Deletes the archives of ended and lost groups that nothing needs any more.
-pub(super) async fn sweep_archives(bases: &Bases) {
-    if let Err(error) = retained::sweep(bases.store()).await {
+pub(super) async fn sweep_archives(pages: &Arc<Pages>) {
+    if let Err(error) = retained::sweep(pages).await {
         let error = error_chain::text(&error);
         tracing::warn!(
             error,

@@ -1,8 +1,9 @@
 //! Keeps a group's archive from growing without limit. [`Maintenance`] runs after each snapshot:
 //!
-//! 1. It deletes what no restorable point in time needs ([`retention`]), in this and all earlier
+//! 1. It deletes what no promise holds (`group/holds.rs`, [`retention`]), in this and the earlier
 //!    incarnations. The seals of an ended incarnation stay forever: a leader that was partitioned all along
-//!    learns from them that its incarnation has ended.
+//!    learns from them that its incarnation has ended. What a takeover has [retained](super::retained) is left
+//!    alone, because another group makes the promises for it.
 //! 2. It merges the objects before the second newest snapshot into bundles. It puts each bundle if absent,
 //!    and then deletes the originals.
 //!
@@ -26,11 +27,12 @@ use super::object::{ArchiveId, Object};
 use super::retention::{self, Mark};
 use super::snapshots::{self, Stored};
 use super::{Counters, Error, bundle};
+use crate::group::Catalog;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use orion_core::error_chain;
 use orion_storage::base::Retention;
-use orion_storage::owner::Incarnation;
+use orion_storage::owner::{Chains, Incarnation, Location};
 use orion_storage::store::PutOutcome;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -45,6 +47,7 @@ const AT_ONCE: usize = 8;
 #[derive(Clone)]
 pub struct Maintenance {
     pub(super) chain: Chain,
+    pub(super) catalog: Arc<Catalog>,
     pub(super) retention: Duration,
     pub(super) counters: Arc<Counters>,
     /// Notified when a new snapshot has been archived.
@@ -71,7 +74,8 @@ impl Maintenance {
     /// Runs maintenance once.
     pub async fn once(&self) -> Result<(), Error> {
         let mut marks = Vec::new();
-        for number in 1..=self.chain.archive_id.incarnation.0 {
+        let first = self.first_maintained().await?;
+        for number in first..=self.chain.archive_id.incarnation.0 {
             let incarnation = Incarnation(number);
             let mark = |stored: Stored| Mark {
                 incarnation,
@@ -82,9 +86,13 @@ impl Maintenance {
             marks.extend(all.into_iter().map(mark));
         }
         if let Some(now_ms) = self.chain.store.clock().agreed_ms()
-            && let Some(cut) = retention::cut(&marks, now_ms, Retention(self.retention).archive_age(now_ms))
+            && let Some(cut) = retention::cut(
+                &marks,
+                now_ms,
+                self.catalog.held_age(Retention(self.retention), now_ms),
+            )
         {
-            for number in 1..cut.incarnation.0 {
+            for number in first..cut.incarnation.0 {
                 self.forget(Incarnation(number), u64::MAX).await?;
             }
             self.forget(cut.incarnation, cut.index).await?;
@@ -96,6 +104,22 @@ impl Maintenance {
             Some(before_newest) => self.merge(before_newest.index + 1).await,
             None => Ok(()),
         }
+    }
+
+    /// The number of the first incarnation that no takeover has retained.
+    async fn first_maintained(&self) -> Result<u64, Error> {
+        let ArchiveId { group, incarnation } = &self.chain.archive_id;
+        if incarnation.0 == 1 {
+            return Ok(1);
+        }
+        let retained = Chains::new(self.chain.store.clone())
+            .retained(Some(group))
+            .await?;
+        let taken = retained.iter().filter_map(|archive| match &archive.location {
+            Location::InPlace(taking) if taking.incarnation < *incarnation => Some(taking.incarnation.0),
+            Location::InPlace(_) | Location::Copied(_) => None,
+        });
+        Ok(taken.max().unwrap_or(0) + 1)
     }
 
     fn of(&self, incarnation: Incarnation) -> Chain {
@@ -228,6 +252,7 @@ mod tests {
                 store: store.clone(),
                 archive_id: archive_id(),
             },
+            catalog: Arc::default(),
             retention: Duration::ZERO,
             counters: Arc::default(),
             due: Arc::default(),

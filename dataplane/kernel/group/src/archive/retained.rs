@@ -1,13 +1,15 @@
-//! Keeps the log archive of a group that has ended or was taken over, and deletes it when it has expired.
+//! Keeps the log archive of a group that has ended or was taken over, until no promise holds it.
 //!
 //! A restore to a time before a move or a takeover replays the archive of the group that had the database
-//! then. That group no longer maintains it, so the leaders of all other groups [`sweep`] it.
+//! then. That group no longer maintains it, so the leaders of all other groups [`sweep`] it. A sweeper
+//! may know none of its databases, so it finds their holds (`group/holds.rs`) in the object store.
 //!
 //! CRASH: a record is written after its copy is complete, and deleted after its objects. Every step may be
 //! repeated.
 
 use super::Error;
 use super::chain::Chain;
+use super::history::History;
 use super::maintenance::forget;
 use super::object::ArchiveId;
 use crate::group::Database;
@@ -15,6 +17,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use object_store::path::Path;
 use orion_api::{DatabaseId, Epoch};
 use orion_storage::base::Bases;
+use orion_storage::overlay::Pages;
 use orion_storage::owner::{Cause, Chains, Incarnation, Location, Owner, Retained, Taking};
 use orion_storage::store::Store;
 use parking_lot::Mutex;
@@ -123,11 +126,12 @@ pub(super) fn folder_of(all: &[Retained], owner: &Owner) -> Option<Path> {
     copies.min().map(|(_, folder)| folder)
 }
 
-/// Deletes the retained archives that have expired, and those whose databases are all gone.
-pub async fn sweep(store: &Store) -> Result<(), Error> {
+/// Deletes the retained archives that no promise holds.
+pub async fn sweep(pages: &Arc<Pages>) -> Result<(), Error> {
+    let store = pages.bases.store();
     let chains = Chains::new(store.clone());
     for retained in chains.retained(None).await? {
-        if !store.clock().has_passed(retained.delete_at_ms) && is_needed(&chains, &retained).await? {
+        if is_held(pages, &chains, &retained).await? {
             continue;
         }
         if let Location::InPlace(taking) = &retained.location
@@ -142,6 +146,42 @@ pub async fn sweep(store: &Store) -> Result<(), Error> {
         chains.forget_retained(&retained).await?;
     }
     Ok(())
+}
+
+/// Whether a restorable period or a dropped database needs the archive.
+async fn is_held(pages: &Arc<Pages>, chains: &Chains, retained: &Retained) -> Result<bool, Error> {
+    // The retention may have been raised since the record was written.
+    let kept_for = pages.bases.retention().map(|retention| retention.longest());
+    let kept_ms = u64::try_from(kept_for.unwrap_or_default().as_millis()).unwrap_or(u64::MAX);
+    let since_ms = chains.retained_since_ms(retained).await?.unwrap_or(0);
+    let expires_at_ms = retained.delete_at_ms.max(since_ms.saturating_add(kept_ms));
+    if !pages.bases.clock().has_passed(expires_at_ms) {
+        return is_needed(chains, retained).await;
+    }
+    let databases = stream::iter(retained.databases.clone());
+    let holds = databases.map(|(id, epoch)| holds_for_undrop(pages, chains, id, epoch));
+    let mut holds = holds.buffer_unordered(READS_AT_ONCE);
+    while let Some(holds) = holds.try_next().await? {
+        if holds {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Whether a database was dropped in `epoch`, is not purged, and has its last state in no base.
+async fn holds_for_undrop(
+    pages: &Arc<Pages>,
+    chains: &Chains,
+    id: DatabaseId,
+    epoch: Epoch,
+) -> Result<bool, Error> {
+    let last = chains.current(id).await?;
+    let Some(tombstone) = last.filter(|last| last.is_dropped() && last.epoch == epoch.next()) else {
+        return Ok(false);
+    };
+    let history = History::load(pages, id).await?;
+    Ok(history.is_some_and(|history| !history.keeps(tombstone.start_version)))
 }
 
 /// Deletes the packs of an ended group.
@@ -186,6 +226,7 @@ async fn is_needed(chains: &Chains, retained: &Retained) -> Result<bool, Error> 
 
 #[cfg(test)]
 mod tests {
+    use super::super::replayed::tests::pages;
     use super::*;
     use orion_storage::owner::Recovered;
     use uuid::Uuid;
@@ -243,7 +284,7 @@ mod tests {
                 delete_at_ms: 0,
             };
             keep(&store, &retained).await.expect("kept");
-            sweep(&store).await.expect("swept");
+            sweep(&pages(&store)).await.expect("swept");
             assert_eq!(chains.retained(None).await.expect("listed"), []);
             assert_eq!(store.get(&snapshot).await.expect("read").is_some(), is_left);
         }

@@ -224,6 +224,7 @@ impl Archiver {
         let chain = Chain { store, archive_id };
         let maintenance = Maintenance {
             chain: chain.clone(),
+            catalog: Arc::clone(&group.catalog),
             retention: options.retention,
             counters: Arc::clone(&counters),
             due: Arc::default(),

@@ -86,6 +86,7 @@ pub struct Catalog {
     pub(super) archive_level: super::levels::ArchiveLevel,
     pub(super) pending: super::pending::Pending,
     pub(super) touched: super::touched::Touched,
+    pub(super) holds: super::holds::Holds,
     pub(super) acting: super::acting::Acting,
     secret: Secret,
     /// The manifest objects of the group and its databases.

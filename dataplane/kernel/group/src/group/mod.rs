@@ -28,6 +28,7 @@ mod founding;
 mod groups;
 mod hand_over;
 mod handle;
+mod holds;
 mod hung_disk;
 mod imports;
 mod joint;

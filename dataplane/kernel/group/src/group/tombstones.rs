@@ -35,12 +35,6 @@ impl Database {
         self.last.load().as_ref().map(|last| Version(last.version))
     }
 
-    /// The base number of the last checkpoint of a dropped database that is not purged yet.
-    pub(crate) fn last_base(&self) -> Option<Epoch> {
-        self.unpurged_since_ms()?;
-        self.last.load().as_ref().map(|last| Epoch(last.base))
-    }
-
     /// When the database was dropped, unless it is purged.
     pub fn unpurged_since_ms(&self) -> Option<u64> {
         match self.state() {

@@ -544,6 +544,7 @@ async fn give_up_outdated(
         if checkpoint.id == current.id || group.pages.walked.has(&checkpoint) {
             continue;
         }
+        group.record_horizon(database.created_at_ms).await?;
         let unpin = entry::Unpin {
             database: Bytes::copy_from_slice(database.id.as_bytes()),
             epoch: checkpoint.epoch.0,

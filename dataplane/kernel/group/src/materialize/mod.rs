@@ -30,6 +30,7 @@ mod concurrency;
 mod flush_age;
 mod job;
 pub mod large_commit;
+mod last_states;
 mod merges;
 mod orphans;
 mod outage;
@@ -41,6 +42,7 @@ mod unpack;
 pub use job::{Left, OpenBase, tidy};
 pub use job::{check, materialize, start_from};
 pub(crate) use job::{is_small, store};
+pub use last_states::LastStates;
 #[cfg(any(test, feature = "testing"))]
 pub use merges::merge;
 pub use orphans::keep_sweeping;

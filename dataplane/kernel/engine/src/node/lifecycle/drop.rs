@@ -13,6 +13,7 @@ use orion_api::DatabaseId;
 use orion_core::entry::{self, Kind};
 use orion_core::error_chain;
 use orion_group::group;
+use orion_group::materialize::LastStates;
 use orion_storage::owner::Claim;
 use std::collections::HashSet;
 use std::error::Error;
@@ -38,9 +39,6 @@ const ARCHIVES_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// The time between two looks at the erasures.
 const ERASURES_INTERVAL: Duration = Duration::from_secs(15 * 60);
-
-/// How long a drop waits for the last changes to reach the base.
-const FLUSH_MAX: Duration = Duration::from_secs(20);
 
 /// Databases that are purged at once: each is some seven requests in a row.
 pub(in crate::node) const PURGES_AT_ONCE: usize = 16;
@@ -80,8 +78,10 @@ impl Hosted {
             Undrop::Possible => Some(handle.settle_for_drop().await.ok_or_else(undecided)?),
             Undrop::Excluded => None,
         };
-        let flushed = tokio::time::timeout(FLUSH_MAX, self.flush_for_undrop(&database, databases));
-        let _write_lock = flushed.await;
+        let _write_lock = match undrop {
+            Undrop::Possible => self.secure_last_state(&database, &handle).await?,
+            Undrop::Excluded => None,
+        };
         database.check_unprotected()?;
         // Another member may have led meanwhile.
         if undrop == Undrop::Possible && database.prepared().is_some() {
@@ -105,37 +105,6 @@ impl Hosted {
         self.try_to_archive().await;
         self.finish_drop(&database).await?;
         Ok(self.info(&database))
-    }
-
-    /// Stops the writes and flushes a database whose retention outlasts the log archive, because an undrop
-    /// would find its last changes nowhere else. A failure does not prevent the drop.
-    async fn flush_for_undrop(
-        &self,
-        database: &Arc<group::Database>,
-        databases: &Databases,
-    ) -> Option<impl Sized + use<>> {
-        let archived_for = self
-            .group
-            .pages
-            .bases
-            .retention()
-            .map_or(Duration::ZERO, |it| it.0);
-        if self.retention_of(database) <= archived_for {
-            return None;
-        }
-        let handle = databases.open(Arc::clone(&self.group), database);
-        let write_lock = handle.lock_writes(Duration::ZERO).await.ok()?;
-        // Packs are kept only as long as the archive.
-        drop(self.unpack(database).await);
-        self.flush(database).await;
-        drop(
-            self.group
-                .pages
-                .bases
-                .confirm(database.id, database.base_epoch())
-                .await,
-        );
-        Some(write_lock)
     }
 
     /// Fails if the database now belongs to another group. Returns true if the object store shows it as
@@ -195,6 +164,7 @@ impl Hosted {
             self.group.wait_until_serving().await
         };
         let mut finished = HashSet::new();
+        let mut last_states = LastStates::default();
         let mut erasures_at = Instant::now();
         let mut thinning_at = None;
         let mut archives_at = None;
@@ -202,6 +172,9 @@ impl Hosted {
             let tidied = stop.run_until_cancelled(self.tidy_dropped(&finished)).await;
             finished = tidied.unwrap_or_default();
             stop.run_until_cancelled(self.sweep_imports()).await;
+            let due = self.in_need_of_base();
+            stop.run_until_cancelled(last_states.store(&self.group, &due))
+                .await;
             let Some(now_ms) = self.store.clock().agreed_ms() else {
                 continue;
             };
@@ -221,7 +194,7 @@ impl Hosted {
             }
             let archives_at = archives_at.get_or_insert_with(|| Instant::now() + ARCHIVES_INTERVAL);
             if take_due(archives_at, ARCHIVES_INTERVAL) {
-                stop.run_until_cancelled(history::sweep_archives(&self.group.pages.bases))
+                stop.run_until_cancelled(history::sweep_archives(&self.group.pages))
                     .await;
             }
             if let Some(Err(error)) = stop.run_until_cancelled(self.forget_purged(now_ms)).await {
@@ -235,14 +208,17 @@ impl Hosted {
         let (mut due, mut unfinished, mut still_finished) = (Vec::new(), Vec::new(), HashSet::new());
         let clock = self.store.clock();
         let (agreed_ms, earliest_ms) = (clock.agreed_ms(), clock.earliest_ms());
+        // Other groups learn of a hold on their archives from the tombstone in the object store.
+        let holding = HashSet::<_>::from_iter(self.in_need_of_base().iter().map(|database| database.id));
         for (database, at_ms) in self.dropped() {
             let age = Duration::from_millis(agreed_ms.unwrap_or(earliest_ms).saturating_sub(at_ms));
             let has_expired = agreed_ms.is_some() && age >= self.retention_of(&database);
+            let is_to_finish = age < FINISHED_WITHIN || holding.contains(&database.id);
             if has_expired || self.group.catalog.erasure(database.id).is_some() {
                 due.push((database, true));
-            } else if age < FINISHED_WITHIN && finished.contains(&database.id) {
+            } else if is_to_finish && finished.contains(&database.id) {
                 still_finished.insert(database.id);
-            } else if age < FINISHED_WITHIN {
+            } else if is_to_finish {
                 unfinished.push((age, database));
             }
         }

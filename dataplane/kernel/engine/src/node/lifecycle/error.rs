@@ -46,6 +46,11 @@ pub enum LifecycleError {
         "the log archive in the object store does not have the last change of database \"{0}\" yet; try again"
     )]
     NotArchived(DatabaseName),
+    /// The object store has not taken the last changes of a database, so a drop could not be undone.
+    #[error(
+        "database \"{0}\" was not dropped, because the object store has not taken its last changes, which an undrop needs; try again"
+    )]
+    NotStored(DatabaseName),
     /// A database cannot have the requested controls.
     #[error("{0}")]
     Controls(String),
@@ -154,7 +159,7 @@ impl LifecycleError {
             }
             LifecycleError::Moved(..) => Code::Moved,
             LifecycleError::Undecided(_) => Code::TransactionBusy,
-            LifecycleError::NotArchived(_) => Code::Unavailable,
+            LifecycleError::NotArchived(_) | LifecycleError::NotStored(_) => Code::Unavailable,
             LifecycleError::Full(_) => Code::Quota,
             LifecycleError::Protected(_) => group::Protected::CODE,
             LifecycleError::Shared(..) => Code::ObjectConflict,

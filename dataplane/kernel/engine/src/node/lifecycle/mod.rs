@@ -9,6 +9,7 @@ mod durability;
 mod erase;
 mod error;
 mod import;
+mod last_state;
 mod leftovers;
 mod lookup;
 mod rebuild;

@@ -1,7 +1,7 @@
 //! Deletes what has expired of the bases that a recovery, a rebuild, a large commit or a pack has replaced.
 //! No materialization visits those.
 //!
-//! 1. A checkpoint goes once it is no restore point. The first one of a new base is a restore point until the
+//! 1. A checkpoint goes once it is no restore point. The first one of each base is a restore point until the
 //!    horizon passes it, because no earlier checkpoint may lead to it.
 //! 2. A base goes once it has no checkpoint left. A clone keeps one in each base whose tables it uses.
 //!
@@ -14,7 +14,7 @@ use crate::group::{Database, Group};
 use bytes::Bytes;
 use orion_api::Epoch;
 use orion_core::entry::{BasesDeleted, Kind};
-use orion_storage::base::{self, Bases, Checkpoint};
+use orion_storage::base::{self, Checkpoint};
 use std::sync::atomic::Ordering;
 
 /// Runs both steps for a database of this leader. Returns whether a later call may find more. The caller
@@ -46,7 +46,10 @@ pub async fn thin_earlier_bases(group: &Group, database: &Database) -> Result<bo
         return Ok(true);
     };
     let left_at_ms = database.left_base_at_ms.load(Ordering::Relaxed);
-    let mut needed = history.thin((&current, left_at_ms), now_ms).await?;
+    group.record_horizon(database.created_at_ms).await?;
+    // A pack has its time before the log switches to it.
+    let switched_by_ms = left_at_ms + history.capture_ms();
+    let mut needed = history.thin((&current, switched_by_ms), now_ms).await?;
     let has_points = !needed.is_empty();
     needed.extend(marked.into_iter().chain([current.epoch]));
     let mut unused = history.bases.clone();
@@ -101,7 +104,7 @@ impl History {
         {
             let is_first = checkpoints[..index].iter().all(|other| other.epoch != at.epoch);
             let is_point = points.as_ref().is_some_and(|points| points[index])
-                || (is_first && Bases::created_in(at.epoch) != Some(at.epoch) && made_ms[index] > horizon_ms);
+                || (is_first && made_ms[index] > horizon_ms);
             // A reader or a repeated recovery may still use a checkpoint that was replaced a short time ago.
             let is_outdated = replaced.is_some_and(|replaced| index < replaced)
                 && made_ms[index + 1].saturating_add(bases.outdated_for().as_millis() as u64) <= now_ms;

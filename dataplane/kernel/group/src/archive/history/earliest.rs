@@ -1,5 +1,8 @@
 //! Computes the earliest time to which a database can be restored, from what the object store really has.
 //!
+//! The holds (`group/holds.rs`) keep what the times since the horizon need. So this finds what else limits
+//! the period: where the archives and the restore points start, and how far the horizon has ever advanced.
+//!
 //! LIMIT: this looks only at where each archive starts. A restore finds any gap or damage after that.
 
 use super::History;
@@ -8,6 +11,7 @@ use crate::archive::chain::Chain;
 use crate::archive::{Error, replayed};
 use object_store::path::Path;
 use orion_api::{DatabaseId, Epoch, Version};
+use orion_storage::owner::{Chains, Owner};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -32,31 +36,108 @@ enum ArchiveStart {
     Missing,
 }
 
+/// The first that an archive shows of one epoch of a database.
+#[derive(Clone, Copy, Debug)]
+struct First {
+    standing: Standing,
+    /// The time by which the archive's first snapshot was captured.
+    captured_ms: u64,
+    /// The base that the database's first state in the archive builds on.
+    base: Option<Epoch>,
+}
+
+impl ArchiveStart {
+    fn first_of(&self, owner: &Owner, capture_ms: u64) -> First {
+        let before = First {
+            standing: Standing::Before,
+            captured_ms: 0,
+            base: owner.checkpoint.filter(|at| !at.is_packed()).map(|at| at.epoch),
+        };
+        let after = First {
+            standing: Standing::After,
+            ..before
+        };
+        match self {
+            ArchiveStart::Whole => before,
+            ArchiveStart::Missing => after,
+            ArchiveStart::Snapshot {
+                taken_at_ms,
+                databases,
+                ..
+            } => match databases.get(&owner.database) {
+                Some((epoch, standing, base)) if *epoch == owner.epoch => First {
+                    standing: *standing,
+                    captured_ms: taken_at_ms + capture_ms,
+                    base: *base,
+                },
+                Some((epoch, ..)) if *epoch > owner.epoch => after,
+                Some(_) | None => before,
+            },
+        }
+    }
+}
+
+impl First {
+    /// Whether the archive has every commit of the epoch after `version`.
+    fn has_commits_after(self, version: Version) -> bool {
+        match self.standing {
+            Standing::Before => true,
+            Standing::Within { version: first, .. } => first <= version,
+            Standing::After => false,
+        }
+    }
+
+    /// The time from which a replay can start at a checkpoint. The first snapshot's overlay can replace the
+    /// commits before it.
+    fn usable_from(self, version: Version, made_ms: u64) -> Option<u64> {
+        match self.standing {
+            _ if self.has_commits_after(version) => Some(made_ms),
+            Standing::Within { stored, .. } if stored <= version => Some(made_ms.max(self.captured_ms)),
+            _ => None,
+        }
+    }
+}
+
 /// Caches where archives start, because all databases of a group share that and it needs a whole snapshot.
 #[derive(Debug, Default)]
-pub struct ArchiveStarts(Mutex<HashMap<Key, (Instant, Arc<ArchiveStart>)>>);
+pub struct ArchiveStarts(Mutex<HashMap<Key, Known>>);
 
 /// The prefix of an archive's copy, and the archive's path.
 type Key = (Option<Path>, Path);
 
+/// What was last read of one archive.
+#[derive(Clone, Debug)]
+struct Known {
+    read_at: Instant,
+    start: Arc<ArchiveStart>,
+    /// The horizon that its group has recorded.
+    horizon_ms: u64,
+}
+
 impl ArchiveStarts {
     async fn of(
         &self,
-        (history, segment): (&History, usize),
+        history: &History,
+        segment: usize,
         max_age: Duration,
         dir: &std::path::Path,
-    ) -> Result<Arc<ArchiveStart>, Error> {
+    ) -> Result<Known, Error> {
         let chain = &history.chain(segment);
         let key = (history.copies[segment].clone(), chain.archive_id.path());
         let mut all = self.0.lock().await;
-        all.retain(|_, (at, _)| at.elapsed() < KEPT_FOR);
-        let known = match all.get(&key).cloned() {
-            Some((at, start)) if at.elapsed() < max_age => return Ok(start),
-            known => known.map(|(_, start)| start),
+        all.retain(|_, known| known.read_at.elapsed() < KEPT_FOR);
+        let before = match all.get(&key).cloned() {
+            Some(known) if known.read_at.elapsed() < max_age => return Ok(known),
+            known => known.map(|known| known.start),
         };
-        let start = find_start(history, chain, known, dir).await?;
-        all.insert(key, (Instant::now(), Arc::clone(&start)));
-        Ok(start)
+        let chains = Chains::new(chain.store.clone());
+        let known = Known {
+            start: find_start(history, chain, before, dir).await?,
+            horizon_ms: chains.recorded_horizon_ms(&chain.archive_id.group).await?,
+            read_at: Instant::now(),
+        };
+        all.insert(key, known.clone());
+        Ok(known)
     }
 }
 
@@ -110,69 +191,49 @@ impl History {
         dir: &std::path::Path,
     ) -> Result<Option<u64>, Error> {
         let mut earliest = None;
-        let mut is_adopted_later = false;
+        // A group deletes from the whole past of its databases, so its horizon limits earlier segments too.
+        let mut horizon_ms = 0;
         for (segment, owner) in self.owners.iter().enumerate().rev() {
-            if self.end_of(segment) == Some(owner.start_version) {
-                // No commit was made in this epoch, so no replay reads its archive.
-                continue;
-            }
-            let start = starts.of((self, segment), max_age, dir).await?;
-            // An adoption is in the adopter's archive, and precedes the end of the source's.
-            if is_adopted_later && matches!(*start, ArchiveStart::Missing) {
-                return Ok(Some(0));
-            }
-            let (standing, captured_ms) = match &*start {
-                ArchiveStart::Whole => (Standing::Before, 0),
-                ArchiveStart::Missing => (Standing::After, 0),
-                ArchiveStart::Snapshot {
-                    taken_at_ms,
-                    databases,
-                    ..
-                } => {
-                    let standing = match databases.get(&self.database) {
-                        Some((epoch, standing, base)) if *epoch == owner.epoch => {
-                            // A base loses its last checkpoint only once the horizon has passed its
-                            // replacement.
-                            let mut checkpoints = self.points.iter().flat_map(|point| point.checkpoint);
-                            let has_expired = |base| {
-                                !self.damaged_bases.contains(&base) && checkpoints.all(|at| at.epoch != base)
-                            };
-                            if base.is_none_or(has_expired) && *standing != Standing::After {
-                                earliest = earliest
-                                    .into_iter()
-                                    .chain([taken_at_ms + self.capture_ms()])
-                                    .min();
-                            }
-                            *standing
-                        }
-                        Some((epoch, ..)) if *epoch > owner.epoch => Standing::After,
-                        Some(_) | None => Standing::Before,
-                    };
-                    (standing, taken_at_ms + self.capture_ms())
+            let known = starts.of(self, segment, max_age, dir).await?;
+            horizon_ms = horizon_ms.max(known.horizon_ms);
+            let first = known.start.first_of(owner, self.capture_ms());
+            if first.standing == Standing::After {
+                // No replay needs the archive of an epoch without commits.
+                if self.end_of(segment) == Some(owner.start_version) {
+                    continue;
                 }
-            };
-            let usable_from = |version: Version, made_ms: u64| match standing {
-                Standing::Before => Some(made_ms),
-                Standing::Within { version: first, .. } if first <= version => Some(made_ms),
-                Standing::Within { stored, .. } => (stored <= version).then(|| made_ms.max(captured_ms)),
-                Standing::After => None,
-            };
-            let own = self
-                .points
-                .iter()
-                .filter(|point| point.segment == segment && point.made_ms < u64::MAX);
-            let usable = own.filter_map(|point| usable_from(point.version(), point.made_ms));
-            earliest = usable.chain(earliest).min();
-            let arrives_in_log = owner.checkpoint.is_none_or(|at| at.is_packed());
-            is_adopted_later = standing == Standing::Before && arrives_in_log;
-            if is_adopted_later && segment == 0 {
-                return Ok(Some(0));
+                break;
             }
+            let own = self.points.iter().filter(|point| point.segment == segment);
+            let own = own.filter(|point| point.made_ms < u64::MAX);
+            let from_points = own.filter_map(|point| first.usable_from(point.version(), point.made_ms));
+            let from_points = from_points.min();
+            let from_catalog = self.catalogued_from_ms(segment, first).await?;
+            let from_ms = from_points.into_iter().chain(from_catalog).min();
+            let from_ms = from_ms.map(|at_ms| at_ms.max(horizon_ms));
+            earliest = earliest.into_iter().chain(from_ms).min();
             // An earlier segment helps only if a replay can go on through this one.
-            if usable_from(owner.start_version, 0) != Some(0) {
+            if !first.has_commits_after(owner.start_version) {
                 break;
             }
         }
         Ok(earliest)
+    }
+
+    /// The time from which the replayed catalog has the states of a segment, without a restore point.
+    async fn catalogued_from_ms(&self, segment: usize, first: First) -> Result<Option<u64>, Error> {
+        // A base loses its last checkpoint only once the horizon has passed its replacement.
+        let has_expired = |base: Epoch| {
+            let mut checkpoints = self.points.iter().flat_map(|point| point.checkpoint);
+            !self.damaged_bases.contains(&base) && checkpoints.all(|at| at.epoch != base)
+        };
+        if !first.base.is_none_or(has_expired) {
+            return Ok(None);
+        }
+        let mut from_ms = (first.standing != Standing::Before).then_some(first.captured_ms);
+        if first.has_commits_after(self.owners[segment].start_version) {
+            from_ms = from_ms.into_iter().chain(self.begun_by_ms(segment).await?).min();
+        }
+        Ok(from_ms)
     }
 }

@@ -78,7 +78,7 @@ pub enum Error {
 
 impl Error {
     /// Whether a reconstruction from another starting point may still succeed.
-    fn is_of_history(&self) -> bool {
+    pub(crate) fn is_of_history(&self) -> bool {
         matches!(self, Error::Missing(_)) || self.is_of_checkpoint()
     }
 
@@ -205,7 +205,7 @@ impl History {
                 })
             }));
         }
-        // Its pack stays until the purge, even if the archive does not. Its time is not known.
+        // Its pack may outlast the archive. Its time is not known.
         let last_image = tombstone.as_ref().and_then(|tombstone| tombstone.checkpoint);
         points.extend(last_image.filter(Checkpoint::is_packed).map(|at| {
             Point {
@@ -278,6 +278,26 @@ impl History {
                 && goal.version.is_none_or(|version| point.version() <= version)
         };
         self.points.iter().rev().filter(precedes).copied().collect()
+    }
+
+    /// Whether a dropped database has `version` until its purge without the archive and the packs. Any other
+    /// base than these may belong to a failed attempt, which its group is about to delete.
+    pub(crate) fn keeps(&self, version: Version) -> bool {
+        let named = self.tombstone.as_ref().and_then(|tombstone| tombstone.checkpoint);
+        let lasts = |at: Checkpoint| Bases::is_of_commit(at.epoch) || (Some(at) == named && !at.is_packed());
+        let mut points = self.points.iter().filter(|point| point.version() == version);
+        points.any(|point| point.checkpoint.is_none_or(lasts))
+    }
+
+    /// A time by which a segment had begun, if that is known. It dates a segment whose predecessor has no
+    /// archive in this root any more.
+    async fn begun_by_ms(&self, segment: usize) -> Result<Option<u64>, super::Error> {
+        let epoch = self.owners[segment].epoch;
+        if epoch == Epoch(1) {
+            return Ok(Some(0));
+        }
+        let chains = Chains::new(self.pages.bases.store().clone());
+        Ok(chains.claimed_by_ms(self.database, epoch).await?)
     }
 
     /// The size of the newest checkpoint before `goal`, or 0 if that cannot be read.

@@ -1,11 +1,13 @@
 //! Reconstructs a state that no base holds. A packed database has no restore points of its own. Instead the
 //! group's replayed catalog has each of its versions, as an overlay on an image or on nothing.
 //!
-//! 1. Replay the catalog up to the goal, and read the image that it names then.
-//! 2. If that image is damaged, take the catalog's version from an earlier snapshot, and replay the commits.
+//! 1. Replay the catalog until it has the version of the goal, and read the image that it names then.
+//! 2. That image may have been replaced before the horizon, and deleted. Replay on to the time of the goal,
+//!    and read the image that is named then. The restorable period holds that one.
+//! 3. If it is damaged, take the catalog's version from an earlier snapshot, and replay the commits.
 
 use super::anchor::{Anchor, Standing, Start};
-use super::replay::{Reconstruction, Run};
+use super::replay::{Reconstruction, Run, Until};
 use super::state::{Accepted, State};
 use super::{Error, Goal};
 use crate::archive::replayed;
@@ -69,7 +71,7 @@ impl Catalogued {
 }
 
 impl Reconstruction<'_> {
-    /// Starts from the catalog's version, or else takes step 2.
+    /// Starts from the catalog's version, or else takes steps 2 and 3.
     pub(super) async fn run_from_catalog<S: State>(&self, found: Catalogued) -> Result<S, Error> {
         let Catalogued {
             segment: last,
@@ -80,9 +82,22 @@ impl Reconstruction<'_> {
             Err(error) if error.is_of_checkpoint() => error,
             state => return state,
         };
+        let later = match Box::pin(self.catalogued(Until::EndOfVersion)).await {
+            Err(error) if error.is_of_history() => None,
+            later => later?,
+        };
+        if let Some(Catalogued { snapshot, .. }) = later
+            && let Some(at) = snapshot.checkpoint.as_deref().copied()
+            && !damaged.contains(&at)
+        {
+            match self.start_checked(snapshot).await {
+                Err(error) if error.is_of_checkpoint() => damaged.push(at),
+                state => return state,
+            }
+        }
         for segment in (0..=last).rev() {
             while let Some(anchor) = self.catalog_anchor(segment, &damaged).await? {
-                let run = self.follow(segment, anchor, true).await?;
+                let run = self.follow(segment, anchor, Until::Present).await?;
                 let is_new = |found: &Arc<Snapshot>| {
                     found.checkpoint.as_deref().is_none_or(|at| !damaged.contains(at))
                 };
@@ -121,8 +136,29 @@ impl Reconstruction<'_> {
         S::start(self, snapshot).await
     }
 
-    /// Step 1.
-    pub(super) async fn catalogued(&self) -> Result<Option<Catalogued>, Error> {
+    /// Steps 1 and 2.
+    pub(super) async fn catalogued(&self, until: Until) -> Result<Option<Catalogued>, Error> {
+        let mut undated = Vec::new();
+        let found = self.search_segments(until, &mut undated).await;
+        if matches!(&found, Ok(None)) || found.as_ref().is_err_and(Error::is_of_history) {
+            // The earlier segments may have expired because the goal is after their end.
+            for candidate in undated {
+                let begun_by_ms = self.history.begun_by_ms(candidate.segment).await?;
+                if begun_by_ms.is_some() && begun_by_ms <= self.goal.time_ms {
+                    return Ok(Some(candidate));
+                }
+            }
+        }
+        found
+    }
+
+    /// Looks for the segment that has the goal, newest first. Adds the first version of each later segment to
+    /// `undated`: its archive does not show that it began before the goal.
+    async fn search_segments(
+        &self,
+        until: Until,
+        undated: &mut Vec<Catalogued>,
+    ) -> Result<Option<Catalogued>, Error> {
         for (segment, owner) in self.history.owners.iter().enumerate().rev() {
             if self
                 .goal
@@ -133,41 +169,38 @@ impl Reconstruction<'_> {
             }
             let Some(anchor) = self.catalog_anchor(segment, &[]).await? else {
                 // The archive of an epoch without commits may be gone.
-                match self.history.end_of(segment) == Some(owner.start_version) {
-                    true => continue,
-                    false => return Ok(None),
+                if self.history.end_of(segment) == Some(owner.start_version) {
+                    continue;
                 }
+                return Ok(None);
             };
-            let run = self.follow(segment, anchor, false).await?;
-            // Otherwise the segment may have begun after the goal.
-            let is_in_time = |found: &Arc<Snapshot>| {
-                let begins_history = segment == 0 && owner.start_version == Version(0);
-                self.goal.time_ms.is_none()
-                    || run.was_in_time
-                    || found.version > owner.start_version
-                    || begins_history
+            let run = self.follow(segment, anchor, until).await?;
+            let Some(snapshot) = run.state.snapshot else {
+                continue;
             };
-            if let Some(snapshot) = run.state.snapshot.clone().filter(is_in_time) {
-                return Ok(Some(Catalogued { segment, snapshot }));
+            let begins_history = segment == 0 && owner.start_version == Version(0);
+            let is_in_time = self.goal.time_ms.is_none()
+                || run.was_in_time
+                || snapshot.version > owner.start_version
+                || begins_history;
+            let found = Catalogued { segment, snapshot };
+            if is_in_time {
+                return Ok(Some(found));
             }
+            undated.push(found);
         }
         Ok(None)
     }
 
-    /// Replays a segment up to the goal, or only until the catalog has the database.
-    async fn follow(
-        &self,
-        segment: usize,
-        anchor: Anchor,
-        until_present: bool,
-    ) -> Result<Run<Follower>, Error> {
+    /// Replays the catalog of a segment.
+    async fn follow(&self, segment: usize, anchor: Anchor, until: Until) -> Result<Run<Follower>, Error> {
         let state = Follower {
             database: self.history.database,
             snapshot: None,
         };
         let is_early = self.precedes_goal(anchor.complete_until_ms);
         let mut run = self.run_of(segment, anchor, state);
-        run.until_present = until_present;
+        run.until = until;
         run.was_in_time = run.follow_catalog() && is_early;
         Ok(self.replay(&self.history.chain(segment), run).await?.0)
     }

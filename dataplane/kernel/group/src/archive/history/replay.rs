@@ -78,12 +78,22 @@ pub(super) enum Reached {
     Checkpoint(Checkpoint),
 }
 
+/// Where the replay of one segment ends, unless a commit or the archive passes the time of the goal first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Until {
+    /// As soon as the state has begun.
+    Present,
+    /// As soon as the state has the version of the goal, or the last one of the segment.
+    Version,
+    /// When that version ends, so that the catalog names the latest of its checkpoints.
+    EndOfVersion,
+}
+
 /// The replay of one segment.
 pub(super) struct Run<S> {
     pub(super) anchor: Anchor,
     pub(super) state: S,
-    /// Whether the replay ends as soon as the state has begun.
-    pub(super) until_present: bool,
+    pub(super) until: Until,
     /// Whether the catalog is known to have had the database before the time of the goal.
     pub(super) was_in_time: bool,
     goal: Goal,
@@ -116,16 +126,21 @@ impl Reconstruction<'_> {
         if self.history.pages.bases.retention().is_none() || self.goal.version == Some(Version(0)) {
             return self.run_from_points().await;
         }
-        // A large database is unlikely to have been packed since, so the catalog's replay would be in vain.
         let mut failure = None;
-        let is_large = self.history.size_near(self.goal).await > SMALL_BYTES;
-        if is_large && let Some(state) = or_note(self.run_from_points().await, &mut failure)? {
+        // The last state of a dropped database may have outlasted the archive.
+        let Goal { time_ms, version } = self.goal;
+        let is_kept = self.history.is_dropped()
+            && time_ms.is_none()
+            && version.is_some_and(|version| self.history.keeps(version));
+        // A large database is unlikely to have been packed since, so the catalog's replay would be in vain.
+        let points_first = is_kept || self.history.size_near(self.goal).await > SMALL_BYTES;
+        if points_first && let Some(state) = or_note(self.run_from_points().await, &mut failure)? {
             return Ok(state);
         }
-        let catalogued = or_note(Box::pin(self.catalogued()).await, &mut None)?.flatten();
+        let catalogued = or_note(Box::pin(self.catalogued(Until::Version)).await, &mut None)?.flatten();
         // A restore point outlasts the checkpoint that the catalog names.
         let prefers_points = catalogued.as_ref().is_none_or(Catalogued::has_base);
-        if !is_large
+        if !points_first
             && prefers_points
             && let Some(state) = or_note(self.run_from_points().await, &mut failure)?
         {
@@ -137,7 +152,7 @@ impl Reconstruction<'_> {
             return Ok(state);
         }
         match failure {
-            Some(failure) if is_large || prefers_points => Err(failure),
+            Some(failure) if points_first || prefers_points => Err(failure),
             failure => self
                 .run_from_points()
                 .await
@@ -246,7 +261,7 @@ impl Reconstruction<'_> {
         Run {
             anchor,
             state,
-            until_present: false,
+            until: Until::Version,
             was_in_time: false,
             trusts_time: false,
             goal: self.goal,
@@ -291,14 +306,15 @@ impl Reconstruction<'_> {
         }
     }
 
-    /// Whether the tombstone names `point` as the last state. A drop flushes the database if its retention
-    /// outlasts the archive.
+    /// Whether `point` has the state that the tombstone names as the last. A dropped database gets such a
+    /// checkpoint if it is kept for longer than the archive.
     ///
     /// INVARIANT: this counts only where no archive can show the drop, because a tombstone of format level 5
     /// may name a version before the last. Tested by `a_database_that_level_5_dropped_comes_back_whole`.
     fn is_final(&self, point: Point) -> bool {
         let tombstone = self.history.tombstone.as_ref();
-        tombstone.is_some_and(|it| point.checkpoint.is_some() && it.start_version == point.version())
+        let named = Version(1)..=point.version();
+        tombstone.is_some_and(|tombstone| named.contains(&tombstone.start_version))
     }
 
     async fn snapshot_at(&self, point: Point, overlay: Option<&Snapshot>) -> Result<Snapshot, WalkError> {
@@ -400,6 +416,7 @@ impl Reconstruction<'_> {
             let (group, version) = (&chain.archive_id.group, run.state.version());
             let what = match found {
                 Some(Ok(reached)) => return Ok((run, reached)),
+                _ if let Some(reached) = run.at_last_version() => return Ok((run, reached)),
                 Some(Err(what)) => what,
                 None if run.end.is_some_and(|end| self.is_new(end)) && grew_at.elapsed() <= LAG_MAX => {
                     tokio::time::sleep(LAG_POLL).await;
@@ -546,6 +563,9 @@ impl<S: State> Run<S> {
                 self.check_created()?;
                 return Ok(Some(Reached::Goal));
             }
+            if let Some(reached) = self.at_last_version() {
+                return Ok(Some(reached));
+            }
             let entry = self.anchor.state.catalog().get(id).filter(|_| body.parts > 0);
             own = Some((body, entry.map(|it| it.chunks()).unwrap_or_default(), at_ms));
         }
@@ -582,8 +602,21 @@ impl<S: State> Run<S> {
     }
 
     fn reached_by_version(&self) -> Option<Reached> {
+        match self.until {
+            Until::Present if self.state.has_begun() => Some(Reached::Goal),
+            Until::EndOfVersion if !self.has_left() => None,
+            _ => self.at_last_version(),
+        }
+    }
+
+    fn has_left(&self) -> bool {
+        let entry = self.anchor.state.catalog().get(self.state.database());
+        Standing::of(entry.as_deref(), self.epoch) == Standing::After
+    }
+
+    /// Whether no further commit of this segment may be applied.
+    fn at_last_version(&self) -> Option<Reached> {
         match Some(self.state.version()) {
-            _ if self.until_present && self.state.has_begun() => Some(Reached::Goal),
             version if version == self.goal.version => Some(Reached::Goal),
             version if version == self.end => Some(Reached::NextSegment),
             _ => None,

@@ -1,8 +1,8 @@
 //! Deletes the packs that nothing needs any more. The catalog's table decides, and no listing.
 //!
 //! 1. A pack in which no database has its image is *retired* by a log entry.
-//! 2. A retired pack is deleted once the archive has that entry, and no restorable time precedes it. The last
-//!    image of a dropped database keeps its pack until the purge.
+//! 2. A retired pack is deleted once the archive has that entry, and nothing holds a time before it
+//!    (`group/holds.rs`).
 //! 3. A pack that is older than the retention period is rewritten if it has outdated images, so that deleted
 //!    rows do not stay for ever. Small ones are merged then too.
 //!
@@ -17,7 +17,7 @@ use orion_api::Epoch;
 use orion_core::{entry, error_chain};
 use orion_storage::base::{self, Bases, NewPack};
 use orion_storage::overlay::Snapshot;
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -63,11 +63,9 @@ pub async fn collect(group: &Group) -> Result<bool, Error> {
     else {
         return Ok(false);
     };
-    let (users, of_dropped) = users(group);
-    let horizon_ms = bases
-        .retention()
-        .map_or(now_ms, |retention| retention.horizon_ms(now_ms));
-    let expired_ms = horizon_ms.saturating_sub(bases.outdated_for().as_millis() as u64);
+    let users = users(group);
+    let held_from_ms = catalog.held_from_ms(bases.retention(), now_ms);
+    let expired_ms = held_from_ms.saturating_sub(bases.outdated_for().as_millis() as u64);
     let mut commands = Vec::new();
     let mut expired = Vec::new();
     for pack in &packs {
@@ -77,7 +75,7 @@ pub async fn collect(group: &Group) -> Result<bool, Error> {
             (false, None) => Some(bases.clock().latest_ms()),
             // An entry whose outcome was not known has overtaken the retirement.
             (true, Some(_)) => None,
-            (false, Some(at_ms)) if at_ms < expired_ms && !of_dropped.contains(&number) => {
+            (false, Some(at_ms)) if at_ms < expired_ms => {
                 if !group.has_archive() || group.has_archived(catalog.pack_index(number)) {
                     expired.push(number);
                     commands.push(catalog.set_pack(number, None));
@@ -94,6 +92,9 @@ pub async fn collect(group: &Group) -> Result<bool, Error> {
             }),
         ));
     }
+    if !expired.is_empty() {
+        group.record_horizon(0).await?;
+    }
     // CRASH: a record outlives its pack.
     bases.delete_packs(expired).await?;
     let has_more = group.write_each(commands).await?.len() == CHANGES_MAX;
@@ -104,10 +105,8 @@ pub async fn collect(group: &Group) -> Result<bool, Error> {
     Ok(rewrite(group, worth_rewriting(old.collect(), &users), &users).await? || has_more)
 }
 
-/// Also returns the base numbers of the dropped databases.
-fn users(group: &Group) -> (Users, HashSet<Epoch>) {
+fn users(group: &Group) -> Users {
     let mut users = Users::new();
-    let mut of_dropped = HashSet::new();
     // The copies come first, so that one which is promoted meanwhile is seen.
     for database in group
         .catalog
@@ -117,12 +116,11 @@ fn users(group: &Group) -> (Users, HashSet<Epoch>) {
     {
         let snapshot = database.published.load_full();
         let packed = snapshot.checkpoint.as_deref().filter(|at| at.is_packed());
-        match packed.map(|at| at.epoch).filter(|_| database.is_maintained()) {
-            Some(number) => users.entry(number).or_default().push(snapshot),
-            None => of_dropped.extend(database.last_base()),
+        if let Some(number) = packed.map(|at| at.epoch).filter(|_| database.is_maintained()) {
+            users.entry(number).or_default().push(snapshot);
         }
     }
-    (users, of_dropped)
+    users
 }
 
 fn used_bytes(users: &[Arc<Snapshot>]) -> u64 {
