@@ -1,10 +1,11 @@
 //! Takeovers of groups that are large enough for their small databases to be adopted.
 
 use super::{SMALL, digest, lost_with_its_newest_pack, rebuild_what_was_lost, restart_cold};
-use crate::site::{Root, Site, eventually, output};
+use crate::site::{Root, Site, eventually, name, output};
 use futures::{StreamExt, stream};
 use orion::owner::Cause;
 use orion_core::clock::now_ms;
+use std::time::Duration;
 
 const DATABASES: usize = 80;
 
@@ -63,6 +64,16 @@ async fn an_adoption_costs_few_requests_and_keeps_the_past() {
         "{requests:#?}"
     );
     assert_eq!(root.owners(id).await, [Cause::Created, Cause::Promoted]);
+
+    // Once the horizon has passed the takeover, the idle database has a past without the source's archive.
+    let archive = root.object("archive/us");
+    let away = root.object("away");
+    std::fs::rename(&archive, &away).expect("renamed");
+    let history = eu.admin().history(&name("db1"), Duration::ZERO).await;
+    let earliest_ms = history.expect("read").earliest_ms.expect("a time");
+    assert!(earliest_ms > time_ms);
+    assert_eq!(digest(&eu, &format!("db1@{earliest_ms}")).await, rows);
+    std::fs::rename(&away, &archive).expect("renamed");
 
     owns_all(&eu, 20).await;
     assert_eq!(digest(&eu, &format!("db1@{time_ms}")).await, rows);

@@ -5,6 +5,7 @@ mod archived;
 mod cost;
 mod first_start;
 mod groups;
+mod holds;
 mod maintenance;
 mod packs;
 mod policies;

@@ -9,7 +9,7 @@ use orion_group::group::Pack;
 use orion_group::materialize::{collect_packs, pack};
 use std::time::Duration;
 
-async fn pack_all(node: &Node) {
+pub(super) async fn pack_all(node: &Node) {
     let group = &node.home.group;
     pack(group, &group.catalog.dirty()).await.expect("packed");
     assert_eq!(group.catalog.overlay_bytes(), 0);
