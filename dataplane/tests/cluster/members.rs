@@ -52,9 +52,6 @@ async fn nodes_that_start_in_any_order_make_one_group() {
     let mut cluster = Cluster::prepare(dir.path(), 3).await;
     // The first waits for a majority; the last comes when they have served already.
     cluster.found_at(2).await;
-    let client = cluster.nodes[2].client();
-    let unready = client.text("/readyz").await.expect_err("it is alone");
-    assert!(unready.to_string().contains("cluster.peers"), "{unready}");
     cluster.nodes[0].start();
     cluster.wait_until_ready().await;
     write_at(&cluster, 2).await;

@@ -256,11 +256,22 @@ impl Cluster {
         }
     }
 
-    /// Starts one node of a new group, and waits until it leads.
+    /// Starts one node of a new group, and waits until it has founded the group and awaits the others.
     pub async fn found_at(&mut self, number: usize) {
         self.nodes[number].start();
-        self.wait_for_group(number, "it leads", |group| group.leader.is_some())
-            .await;
+        let client = self.nodes[number].client();
+        let until = Instant::now() + TIMEOUT;
+        loop {
+            let ready = client.text("/readyz").await;
+            if (ready.as_ref()).is_err_and(|why| why.to_string().contains("cluster.peers")) {
+                return;
+            }
+            assert!(
+                Instant::now() < until,
+                "node {number} awaits no others: {ready:?}"
+            );
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
     }
 
     /// Waits until a node reports a problem that contains `words`.
