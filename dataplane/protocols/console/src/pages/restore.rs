@@ -117,6 +117,7 @@ pub(crate) async fn submit(
         copy: false,
         ttl_ms: parse_ttl(&fields.ttl)?,
         schema_only: fields.schema_only.is_some(),
+        durability: None,
     };
     advance(&source.client, &request).await
 }

@@ -95,6 +95,7 @@ async fn restored_rows(world: &World, database: &Database, time_ms: Option<u64>)
         copy: true,
         ttl_ms: None,
         schema_only: false,
+        durability: None,
     };
     let restored = run_restore(&server.client, &request).await;
     restored.map_err(|error| error.message)?;
