@@ -50,7 +50,7 @@ const POSTGRES_MARKER: &str = "Rb7nJ3yLc8Hd";
 const REDIS_MARKER: &str = "Gf5sT1wKe6Yu";
 const LARGE_MARKER: &str = "Mv2qD8xPa4Zj";
 
-/// How many databases a round starts with.
+/// How many databases a round starts with. The writers leave the first one alone.
 const FIRST_DATABASES: usize = 4;
 
 fn is_encrypted(seed: u64) -> bool {
@@ -83,6 +83,8 @@ async fn round(seed: u64) {
     for _ in 0..FIRST_DATABASES {
         world.perform(operations::named("create")).await;
     }
+    world.model.databases[0].is_idle = true;
+    world.aim_writers(|_| true).await;
     for operation in deck {
         world.step(operation).await;
     }

@@ -28,6 +28,10 @@ pub struct Database {
     pub labels: BTreeMap<String, String>,
     /// Its own level, which overrides that of its group.
     pub durability: Option<Durability>,
+    /// The ids that it had before each undrop.
+    pub former_ids: Vec<DatabaseId>,
+    /// Whether the writers leave it alone, so that it depends on objects that grow old.
+    pub is_idle: bool,
 }
 
 /// A group, and the index of the server that runs it.
@@ -65,6 +69,8 @@ impl Model {
             ledger: Arc::new(ledger),
             labels: created.controls.labels,
             durability: created.durability,
+            former_ids: Vec::new(),
+            is_idle: false,
         };
         self.databases.push(database.clone());
         database

@@ -194,13 +194,14 @@ impl World {
         self.aim_writers(|_| true).await;
     }
 
-    /// Makes the writers write to the live databases that are `wanted`.
+    /// Makes the writers write to the live databases that are `wanted` and not idle.
     pub async fn aim_writers(&self, wanted: impl Fn(&Database) -> bool) {
         let target = |database: &Database| {
             let entrance = &self.servers[database.place.server ^ usize::from(self.is_fleet)];
             Target::at(entrance, database)
         };
-        let targets = self.model.live().filter(|it| wanted(it)).map(target).collect();
+        let is_written = |database: &&Database| !database.is_idle && wanted(database);
+        let targets = self.model.live().filter(is_written).map(target).collect();
         self.writers.aim(targets).await;
     }
 
@@ -247,28 +248,32 @@ impl World {
         }
     }
 
-    /// The token of another database must not open this one, even if that is its parent or had its name.
+    /// The token of another database must not open this one, even if that is its parent or had its name. The
+    /// tokens from before an undrop must.
     async fn check_tokens(&self, database: &Database) {
         let others = || {
             self.model
                 .databases
                 .iter()
-                .filter(|other| other.id != database.id)
+                .filter(|other| other.id != database.id && !database.former_ids.contains(&other.id))
         };
         let other = others()
             .find(|other| other.name == database.name)
             .or(others().next());
         let server = self.server_of(database);
-        let Some(token) = other.and_then(|other| server.token_of(other)) else {
+        let (Some(tokens), Some(other)) = (&server.tokens, other) else {
             return;
         };
-        let client = Client::new(server.site.url(), Some(&token)).expect("a client");
-        let read = value(
-            &client.with_database(database.name.as_str()),
-            "SELECT 1",
-            &SqlOptions::default(),
-        )
-        .await;
+        let read_with = async |id| {
+            let client = Client::new(server.site.url(), Some(&tokens.of(id))).expect("a client");
+            let client = client.with_database(database.name.as_str());
+            value(&client, "SELECT 1", &SqlOptions::default()).await
+        };
+        for id in &database.former_ids {
+            let read = read_with(*id).await;
+            assert!(read.is_ok(), "the token of {id} must open {database}: {read:?}");
+        }
+        let read = read_with(other.id).await;
         let kind = read.expect_err("another database's token").kind();
         assert!(
             matches!(kind, Kind::Unauthenticated | Kind::Forbidden),
@@ -297,7 +302,7 @@ impl World {
 
     /// Brings back every dropped database, and has SQLite check all databases.
     pub async fn finish(mut self) {
-        operations::check_promises(&self).await;
+        operations::check_promises(&mut self).await;
         let dropped = self.model.databases.iter().filter(|it| it.is_dropped());
         for database in Vec::from_iter(dropped.cloned()) {
             operations::undrop_this(&mut self, &database).await;

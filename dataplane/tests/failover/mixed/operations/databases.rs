@@ -202,7 +202,12 @@ pub async fn undrop_this(world: &mut World, database: &Database) -> Database {
         true => RestoreSource::Dropped(database.name.clone()),
         false => RestoreSource::Id(database.id),
     };
-    copy(world, database, source, None).await
+    let undropped = copy(world, database, source, None).await;
+    let undropped = world.model.get_mut(undropped.id);
+    if undropped.name == database.name {
+        undropped.former_ids = [&database.former_ids[..], &[database.id]].concat();
+    }
+    undropped.clone()
 }
 
 pub async fn branch(world: &mut World) {

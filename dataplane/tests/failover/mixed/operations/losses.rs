@@ -74,7 +74,7 @@ pub async fn recover(world: &mut World) {
 pub async fn recover_after_gap(world: &mut World) {
     let lost = pick_victim(world);
     let place = world.pick_place(|place| place.server == lost);
-    let written = database_in(world, &place).await;
+    let written = create_in(world, place.clone()).await;
     world.aim_writers(|_| false).await;
     world.servers[lost].site.archived().await;
     let safe_until_ms = now_ms();

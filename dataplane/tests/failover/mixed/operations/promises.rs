@@ -5,6 +5,7 @@
 //! source would keep those objects, and so hide a wrong deletion from later checks.
 
 use super::databases::run_restore;
+use crate::mixed::ledger::Ledger;
 use crate::mixed::model::{Database, State};
 use crate::mixed::world::World;
 use crate::site::{eventually, name};
@@ -16,8 +17,8 @@ use std::time::Duration;
 /// The oldest time advances while a restore starts. A second attempt stays this far ahead of it.
 const HEAD_START_MS: u64 = 60_000;
 
-pub async fn check_promises(world: &World) {
-    for database in &world.model.databases {
+pub async fn check_promises(world: &mut World) {
+    for database in &world.model.databases.clone() {
         if database.is_dropped() {
             check_undrop(world, database).await;
         }
@@ -33,14 +34,14 @@ fn is_selected_by_name(world: &World, database: &Database) -> bool {
     database.is_live() || (database.is_dropped() && namesakes.count() == 1)
 }
 
-async fn check_undrop(world: &World, database: &Database) {
+async fn check_undrop(world: &mut World, database: &Database) {
     let what = format!("the undrop of the listed {database}");
     let rows = restored_rows(world, database, None).await;
     let rows = rows.unwrap_or_else(|error| panic!("{what} failed: {error}"));
     database.ledger.check(&what, &rows, now_ms()..=now_ms());
 }
 
-async fn check_oldest_time(world: &World, database: &Database) {
+async fn check_oldest_time(world: &mut World, database: &Database) {
     let end_ms = match database.state {
         State::Dropped { at_ms } => at_ms,
         _ => now_ms(),
@@ -72,7 +73,7 @@ async fn check_oldest_time(world: &World, database: &Database) {
 }
 
 async fn oldest_time(world: &World, database: &Database) -> Option<u64> {
-    let client = &world.server_of(database).client;
+    let client = world.server_of(database).site.admin();
     let read = async || client.history(&database.name, Duration::ZERO).await;
     let history = eventually("the restorable period is known", read).await;
     assert_eq!(history.database_id, database.id, "the period of {database}");
@@ -80,7 +81,11 @@ async fn oldest_time(world: &World, database: &Database) -> Option<u64> {
 }
 
 /// The rows of a copy at a time, or of the newest state. The error is the server's message.
-async fn restored_rows(world: &World, database: &Database, time_ms: Option<u64>) -> Result<Vec<i64>, String> {
+async fn restored_rows(
+    world: &mut World,
+    database: &Database,
+    time_ms: Option<u64>,
+) -> Result<Vec<i64>, String> {
     let server = world.server_of(database);
     let key = OperationId::new_v4();
     let request = StartRestore {
@@ -97,7 +102,7 @@ async fn restored_rows(world: &World, database: &Database, time_ms: Option<u64>)
         schema_only: false,
         durability: None,
     };
-    let restored = run_restore(&server.client, &request).await;
+    let restored = run_restore(&server.site.admin(), &request).await;
     restored.map_err(|error| error.message)?;
 
     let copy = &request.database.name;
@@ -106,8 +111,12 @@ async fn restored_rows(world: &World, database: &Database, time_ms: Option<u64>)
         Value::Integer(0) => Vec::new(),
         _ => server.rows(copy).await,
     };
-    let id = server.client.get_database(copy).await.expect("the copy").id;
-    let erased = server.client.erase_database(copy, id).await;
+    let created = server.client.get_database(copy).await.expect("the copy");
+    let erased = server.client.erase_database(copy, created.id).await;
     erased.expect("the copy is erased");
+    let created = world
+        .model
+        .add(created, database.place.clone(), Ledger::default());
+    world.model.get_mut(created.id).state = State::Purged;
     Ok(rows)
 }

@@ -23,8 +23,9 @@ const MINUTE: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(3600);
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
-/// The retentions that an administrator may choose, in days.
-const RETENTIONS: [u32; 4] = [1, 3, 7, 12];
+/// The retentions that an administrator may choose. A dropped database often outlasts the history.
+const HISTORY_DAYS: [u32; 4] = [1, 1, 3, 12];
+const DROPPED_DAYS: [u32; 4] = [1, 7, 12, 12];
 
 /// How long a purged database stays in the listings.
 const LISTED_MS: u64 = 7 * DAY.as_millis() as u64;
@@ -115,10 +116,10 @@ pub async fn change_retention(world: &mut World) {
     }
     await_purges(world, simulation).await;
     let old = world.setup.retention;
-    let mut draw = || DAY * *RETENTIONS.choose(&mut world.rng).expect("a retention");
+    let mut draw = |days: [u32; 4]| DAY * *days.choose(&mut world.rng).expect("a retention");
     let new = Retention {
-        history: draw(),
-        dropped: draw(),
+        history: draw(HISTORY_DAYS),
+        dropped: draw(DROPPED_DAYS),
     };
     world.note(format_args!("change to {new:?}"));
     world.setup.retention = new;
@@ -141,10 +142,7 @@ pub async fn pass_days(world: &mut World) {
         return;
     };
     for _ in 0..world.rng.random_range(0..5) {
-        // A database that stays idle depends on older objects than one that is written.
-        let live = world.model.live().map(|database| database.id);
-        let written = Vec::from_iter(live.filter(|_| world.rng.random_bool(0.5)));
-        world.aim_writers(|database| written.contains(&database.id)).await;
+        world.aim_writers(|_| true).await;
         sleep(Duration::from_millis(300)).await;
         let time = MINUTE * world.rng.random_range(20..5 * 24 * 60);
         world.note(format_args!("let {:.1} days pass", time.div_duration_f64(DAY)));
