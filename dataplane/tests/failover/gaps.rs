@@ -149,6 +149,7 @@ async fn lose_a_busy_group(doomed: &mut Doomed) -> Site {
     doomed.flush("hidden", FLUSHED).await;
     doomed.flush("later", 10 * FLUSHED).await;
     us.db("branch later twig").await.expect("a branch");
+    us.insert("dropped", 2).await;
     us.db("drop dropped").await.expect("dropped");
     us.db("move leaves --target-group eu").await.expect("moved");
     eu.db("move comes --target-group us").await.expect("moved");
@@ -193,6 +194,18 @@ async fn assert_has_all_that_is_intact(site: &Site, losses: &str) {
         );
     }
     assert!(losses.contains("vanished is lost"), "{losses}");
+    site.db("undrop dropped --as back").await.expect("undropped");
+    site.owns("back", 2).await;
+    for database in ["flushed", "untouched", "reused", "hidden"] {
+        let history = format!("GET /_orion/v1/databases/{database}/history");
+        let earliest_ms = Api::at(site.url(), None).ok(&history, "").await["earliest_ms"].as_u64();
+        let at_s = earliest_ms.expect("a time").div_ceil(1000);
+        eventually("the earliest time is restored", async || {
+            site.db(&format!("restore {database} early-{database} --at {at_s}"))
+                .await
+        })
+        .await;
+    }
     for database in ["vanished", "dropped"] {
         let missing = site.sql(database, "SELECT 1").await.expect_err(database);
         assert_eq!(missing.code(), Some(Code::DatabaseNotFound), "{missing}");

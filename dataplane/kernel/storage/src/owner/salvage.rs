@@ -46,6 +46,8 @@ pub struct Target {
     pub start: Option<Checkpoint>,
     /// The archive's commits are applied up to this version.
     pub version: Version,
+    /// Whether the archive has its arrival and all its commits up to that version, as a restore needs them.
+    pub has_history: bool,
 }
 
 /// What a gap has cost one database.
@@ -70,6 +72,8 @@ pub enum LossKind {
     HeldBack(DatabaseName),
     /// It is known to have had a later version.
     Writes,
+    /// It is dropped, and an undrop cannot reach the version that it had then.
+    DroppedWrites,
     /// The entry that brought it to the group is lost.
     Settings,
     /// It has writes from the gap, and its group recorded no ties.
@@ -97,6 +101,7 @@ impl fmt::Display for LossKind {
                 )
             }
             LossKind::Writes => f.write_str("has lost its writes since the gap"),
+            LossKind::DroppedWrites => f.write_str("was dropped, and has lost its last writes before that"),
             LossKind::Settings => {
                 f.write_str("has lost the limits, policies and token keys that it began with")
             }

@@ -3,7 +3,8 @@
 //! The holds (`group/holds.rs`) keep what the times since the horizon need. So this finds what else limits
 //! the period: where the archives and the restore points start, and how far the horizon has ever advanced.
 //!
-//! LIMIT: this looks only at where each archive starts. A restore finds any gap or damage after that.
+//! LIMIT: this looks only at where each archive starts, and at the gaps that a recovery has met. A restore finds any
+//! other gap or damage.
 
 use super::History;
 use super::anchor::Standing;
@@ -11,8 +12,8 @@ use crate::archive::chain::Chain;
 use crate::archive::{Error, replayed};
 use object_store::path::Path;
 use orion_api::{DatabaseId, Epoch, Version};
-use orion_storage::owner::{Chains, Owner};
-use std::collections::HashMap;
+use orion_storage::owner::{Chains, Incarnation, Owner};
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Mutex;
@@ -112,6 +113,8 @@ struct Known {
     start: Arc<ArchiveStart>,
     /// The horizon that its group has recorded.
     horizon_ms: u64,
+    /// The databases whose history a gap has broken. `None` until a recovery or a takeover has planned its end.
+    broken: Option<Arc<HashSet<DatabaseId>>>,
 }
 
 impl ArchiveStarts {
@@ -128,17 +131,32 @@ impl ArchiveStarts {
         all.retain(|_, known| known.read_at.elapsed() < KEPT_FOR);
         let before = match all.get(&key).cloned() {
             Some(known) if known.read_at.elapsed() < max_age => return Ok(known),
-            known => known.map(|known| known.start),
+            known => known,
         };
         let chains = Chains::new(chain.store.clone());
+        let broken = match before.as_ref().and_then(|known| known.broken.clone()) {
+            None => find_broken(&chains, chain).await?,
+            broken => broken,
+        };
         let known = Known {
-            start: find_start(history, chain, before, dir).await?,
+            broken,
+            start: find_start(history, chain, before.map(|known| known.start), dir).await?,
             horizon_ms: chains.recorded_horizon_ms(&chain.archive_id.group).await?,
             read_at: Instant::now(),
         };
         all.insert(key, known.clone());
         Ok(known)
     }
+}
+
+async fn find_broken(chains: &Chains, chain: &Chain) -> Result<Option<Arc<HashSet<DatabaseId>>>, Error> {
+    let next = Incarnation(chain.archive_id.incarnation.0 + 1);
+    let plan = chains.planned(&chain.archive_id.group, next).await?;
+    Ok(plan.map(|plan| {
+        let targets = plan.salvage.into_iter().flat_map(|salvage| salvage.targets);
+        let broken = targets.filter(|target| !target.has_history);
+        Arc::new(broken.map(|target| target.database).collect())
+    }))
 }
 
 async fn find_start(
@@ -196,6 +214,9 @@ impl History {
         for (segment, owner) in self.owners.iter().enumerate().rev() {
             let known = starts.of(self, segment, max_age, dir).await?;
             horizon_ms = horizon_ms.max(known.horizon_ms);
+            if known.broken.is_some_and(|broken| broken.contains(&self.database)) {
+                break;
+            }
             let first = known.start.first_of(owner, self.capture_ms());
             if first.standing == Standing::After {
                 // No replay needs the archive of an epoch without commits.

@@ -9,6 +9,7 @@
 //! 3. [`replay`] runs the archive through the group's state machine from there, and applies each commit that
 //!    the machine accepts. At the end of a segment it continues with step 2 in the next.
 //!    At a large commit, whose pages the archive lacks, it starts again from that commit's checkpoint.
+//!    It crosses a gap in the archive if a later entry shows that the gap had no commit of the database.
 //!
 //! A database without a base takes a shorter way: see [`packed`].
 //!

@@ -107,6 +107,10 @@ pub(super) struct Run<S> {
     trusts_time: bool,
     /// The time of the last applied commit.
     at_ms: u64,
+    /// Where the archive may go on after the gap or the damage that the last pass has ended at.
+    resumes_at: Option<u64>,
+    /// Describes a gap that the replay has crossed, until an entry shows that it had no commit of the database.
+    crossed: Option<String>,
 }
 
 /// Returns `None` if another starting point may still succeed, and keeps the first such error in `failure`.
@@ -269,6 +273,8 @@ impl Reconstruction<'_> {
             end,
             dropped_at: tombstone.map(|tombstone| tombstone.start_version),
             at_ms: 0,
+            resumes_at: None,
+            crossed: None,
         }
     }
 
@@ -418,6 +424,7 @@ impl Reconstruction<'_> {
                 Some(Ok(reached)) => return Ok((run, reached)),
                 _ if let Some(reached) = run.at_last_version() => return Ok((run, reached)),
                 Some(Err(what)) => what,
+                None if let Some(gap) = run.crossed.take() => return Err(Error::Missing(gap)),
                 None if run.end.is_some_and(|end| self.is_new(end)) && grew_at.elapsed() <= LAG_MAX => {
                     tokio::time::sleep(LAG_POLL).await;
                     continue;
@@ -435,7 +442,18 @@ impl Reconstruction<'_> {
             // A merge may have replaced objects since the listing, so only a second pass is proof.
             if obstacle.replace(what.clone()).is_some() {
                 let message = format!("the log archive of group \"{group}\" {what}, after version {version}");
-                return run.at_dead_end(Error::Missing(message));
+                let message = run.crossed.clone().unwrap_or(message);
+                let Some(next) = run.resumes_at.take() else {
+                    return run.at_dead_end(Error::Missing(message));
+                };
+                run.trusts_time = true;
+                if let Some(reached) = run.reached()? {
+                    return Ok((run, reached));
+                }
+                run.trusts_time = false;
+                run.anchor.next = next;
+                run.crossed = Some(message);
+                obstacle = None;
             }
         }
     }
@@ -457,9 +475,13 @@ impl<S: State> Run<S> {
 
     /// Replays consecutive objects. The inner error says why the archive cannot be continued.
     fn take(&mut self, objects: Vec<chain::Found>) -> Result<Option<Result<Reached, String>>, Error> {
+        self.resumes_at = None;
         for (first, object) in objects {
             match object {
-                _ if first > self.anchor.next => return Ok(Some(Err("has a gap".to_owned()))),
+                _ if first > self.anchor.next => {
+                    self.resumes_at = Some(first);
+                    return Ok(Some(Err("has a gap".to_owned())));
+                }
                 Ok(Object::Entries(entries)) => {
                     if let Some(reached) = self.apply_all(&entries)? {
                         return Ok(Some(Ok(reached)));
@@ -471,6 +493,7 @@ impl<S: State> Run<S> {
                 Ok(Object::Seal(_)) if self.has_dropped_state()? => return Ok(Some(Ok(Reached::Goal))),
                 Ok(Object::Seal(_)) => return Ok(Some(Err("ends with the loss of the group".to_owned()))),
                 Err(error @ archive::Error::Damaged { .. }) => {
+                    self.resumes_at = Some(first + 1);
                     return Ok(Some(Err(format!("is unreadable ({error})"))));
                 }
                 Err(error) => return Err(error.into()),
@@ -574,7 +597,11 @@ impl<S: State> Run<S> {
             self.check_created()?;
             self.check_has_all()?;
         }
+        let before = self.crossed.as_ref().map(|_| self.standing());
         let applied = self.anchor.state.apply(entry).map_err(archive::Error::from)?;
+        if let Some(before) = before {
+            self.check_crossing(before, kind)?;
+        }
         if self.follow_catalog() {
             self.check_created()?;
             return Ok(self.reached_by_version());
@@ -596,6 +623,34 @@ impl<S: State> Run<S> {
         Ok(self.reached_by_version())
     }
 
+    /// Judges a crossed gap by a command that has just been applied. A commit that the state machine accepts builds on
+    /// all earlier ones, and an arrival has none. Any other commit builds on a lost one.
+    fn check_crossing(&mut self, before: Standing, kind: Option<&Kind>) -> Result<(), Error> {
+        let is_whole = match (before, self.standing()) {
+            (Standing::Before, Standing::Within { .. }) => true,
+            (Standing::Within { version: old, .. }, Standing::Within { version, .. }) => version > old,
+            (Standing::Within { .. }, Standing::After) => self.dropped_at == Some(self.state.version()),
+            _ => false,
+        };
+        let id = self.state.database();
+        let is_own = match kind {
+            Some(Kind::Commit(commit)) => commit
+                .body()
+                .is_ok_and(|body| body.database() == Some(id) && body.epoch() == self.epoch),
+            Some(Kind::Drop(drop)) => drop.database[..] == id.as_bytes()[..],
+            _ => false,
+        };
+        match self.crossed.take_if(|_| is_whole || is_own) {
+            Some(gap) if !is_whole => Err(Error::Missing(gap)),
+            _ => Ok(()),
+        }
+    }
+
+    fn standing(&self) -> Standing {
+        let entry = self.anchor.state.catalog().get(self.state.database());
+        Standing::of(entry.as_deref(), self.epoch)
+    }
+
     fn has_dropped_state(&self) -> Result<bool, Error> {
         let is_present = matches!(self.check_has_all()?, Standing::Within { .. });
         Ok(is_present && self.dropped_at.is_some_and(|last| self.state.version() >= last))
@@ -610,8 +665,7 @@ impl<S: State> Run<S> {
     }
 
     fn has_left(&self) -> bool {
-        let entry = self.anchor.state.catalog().get(self.state.database());
-        Standing::of(entry.as_deref(), self.epoch) == Standing::After
+        self.standing() == Standing::After
     }
 
     /// Whether no further commit of this segment may be applied.
@@ -628,7 +682,8 @@ impl<S: State> Run<S> {
         // Only an archive that has the database can vouch for it. Another group may have had the same name.
         let is_present = matches!(self.check_has_all()?, Standing::Within { .. });
         let is_past_goal = |time_ms| self.anchor.complete_until_ms > time_ms;
-        let is_complete = self.trusts_time && self.goal.time_ms.is_some_and(is_past_goal);
+        let is_complete =
+            self.trusts_time && self.crossed.is_none() && self.goal.time_ms.is_some_and(is_past_goal);
         Ok((self.reached_by_version()).or((is_present && is_complete).then_some(Reached::Goal)))
     }
 
@@ -645,8 +700,7 @@ impl<S: State> Run<S> {
 
     /// Fails if the group has a version that no commit in the archive has created, as after an import.
     fn check_has_all(&self) -> Result<Standing, Error> {
-        let entry = self.anchor.state.catalog().get(self.state.database());
-        match Standing::of(entry.as_deref(), self.epoch) {
+        match self.standing() {
             Standing::Within { version, .. } if version > self.state.version() => {
                 Err(Error::Missing(format!(
                     "the log archive does not have the pages of version {}",

@@ -58,8 +58,11 @@ pub(super) async fn decide(
             blank.push(stray.owner.database);
         }
     }
-    let (targets, losses) = targets::choose(recovery, &replayed.state, &survey, &holders, &blank).await?;
+    let (mut targets, losses) = targets::choose(recovery, &replayed.state, &survey, &holders, &blank).await?;
     strays.retain(|stray| targets.contains_key(&stray.owner.database));
+    for stray in &strays {
+        (targets.entry(stray.owner.database)).and_modify(|target| target.has_history = false);
+    }
     Ok(Salvage {
         defect,
         runs: survey.runs,

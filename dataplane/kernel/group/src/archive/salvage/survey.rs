@@ -32,6 +32,8 @@ pub(super) struct Survey {
 pub(super) struct Timeline {
     /// The versions whose pages are in the archive, as runs without holes.
     commits: Vec<RangeInclusive<Version>>,
+    /// The versions of its large commits, whose pages are in their own bases.
+    large_commits: Vec<Version>,
     /// The highest version that an entry names.
     pub(super) newest: Version,
     /// Its images in packs, oldest first.
@@ -49,6 +51,15 @@ impl Timeline {
     pub(super) fn reach(&self, start: Version) -> Version {
         let run = self.commits.iter().find(|run| run.contains(&start.next()));
         run.map_or(start, |run| *run.end())
+    }
+
+    /// The last version up to which the archive has the entry of every commit after `start`.
+    pub(super) fn logged_until(&self, start: Version) -> Version {
+        let mut version = self.reach(start);
+        while self.large_commits.contains(&version.next()) {
+            version = self.reach(version.next());
+        }
+        version
     }
 
     fn add_commit(&mut self, version: Version) {
@@ -142,7 +153,10 @@ impl Survey {
         timeline.newest = timeline.newest.max(version);
         timeline.shown_at = Some(index);
         match &body.new_base {
-            Some(base) => timeline.bases.push(Epoch(base.number)),
+            Some(base) => {
+                timeline.bases.push(Epoch(base.number));
+                timeline.large_commits.push(version);
+            }
             None if body.parts == 0 || timeline.chunks == (body.transaction, body.parts) => {
                 timeline.add_commit(version);
             }

@@ -52,9 +52,11 @@ pub(super) async fn choose(
             kinds.extend(blank.contains(id).then_some(LossKind::Settings));
             targets.insert(*id, candidate.target);
         }
+        let name = &candidate.database.name;
         if choice.stays(&candidate.database) {
-            let name = &candidate.database.name;
             losses.extend(kinds.into_iter().map(|kind| loss(name, kind)));
+        } else if candidate.dropped_at > Some(candidate.target.version) {
+            losses.insert(loss(name, LossKind::DroppedWrites));
         }
     }
     Ok((targets, losses.into_iter().collect()))
@@ -145,6 +147,8 @@ struct Candidate {
     new_ties: Vec<Tie>,
     /// The database that it is held back for.
     held_for: Option<DatabaseName>,
+    /// The version at which it was dropped, unless it lives or is purged.
+    dropped_at: Option<Version>,
 }
 
 impl Candidate {
@@ -160,6 +164,9 @@ impl Candidate {
         let mut timeline = survey.timeline(database.id, database.epoch);
         // The pages of a database that is purged or has moved on are not the group's any more.
         let owner = recovery.chains.current(database.id).await?;
+        let tombstone = owner
+            .clone()
+            .filter(|owner| owner.is_dropped() && owner.epoch == database.epoch.next());
         let has_pages =
             owner.is_some_and(|owner| owner.epoch.0 <= database.epoch.0 + u64::from(owner.is_dropped()));
         let mut later = Vec::new();
@@ -179,6 +186,7 @@ impl Candidate {
                 database: database.id,
                 epoch: database.epoch,
                 start: None,
+                has_history: true,
                 version: timeline.reach(snapshot.version),
             },
             starts: [None].into_iter().chain(later.into_iter().map(Some)).collect(),
@@ -186,6 +194,7 @@ impl Candidate {
             timeline,
             new_ties: Vec::new(),
             held_for: None,
+            dropped_at: tombstone.map(|tombstone| tombstone.start_version),
         };
         if has_pages {
             candidate.aim(recovery, Version(u64::MAX)).await?;
@@ -224,6 +233,8 @@ impl Candidate {
                     self.new_ties = ties;
                     self.target.start = start;
                     self.target.version = self.timeline.reach(version_of(&start)).min(limit);
+                    self.target.has_history =
+                        self.target.version <= self.timeline.logged_until(snapshot.version);
                     return Ok(true);
                 }
                 Err(error) if error.is_loss() => self.starts.remove(position),
@@ -241,8 +252,7 @@ impl Candidate {
             None if !survey.shows_end_of(&self.timeline) => Some(LossKind::PossibleWrites),
             None => None,
         });
-        let by_the_log = self.timeline.reach(self.database.published.load().version);
-        if version > by_the_log && survey.format_level < TIE_FORMAT {
+        if !self.target.has_history && survey.format_level < TIE_FORMAT {
             losses.push(LossKind::PossibleSplit);
         }
         losses
