@@ -88,9 +88,9 @@ async fn restored_rows(
 ) -> Result<Vec<i64>, String> {
     let server = world.server_of(database);
     let key = OperationId::new_v4();
+    // The request names no group, so a fleet must find the source by itself.
     let request = StartRestore {
         database: CreateDatabase {
-            group: Some(database.place.group.clone()),
             idempotency_key: Some(key.to_string()),
             ..CreateDatabase::named(name(&format!("promised-{key}")))
         },
