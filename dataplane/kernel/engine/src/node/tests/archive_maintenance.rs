@@ -1,7 +1,7 @@
 //! Tests of archive maintenance on a whole node. Old objects are merged and deleted during reads, by a task
 //! that may crash at any point.
 
-use super::archived::{Writer, assert_replays, chain, do_something, node, recovery};
+use super::archived::{Writer, assert_replays, chain, do_something, node, purge_dropped, recovery};
 use super::{options, run};
 use crate::node::Node;
 use object_store::path::Path;
@@ -164,6 +164,7 @@ async fn a_replay_of_objects_that_expire_meanwhile_restarts_from_newer_ones() {
         for _ in 0..5 {
             do_something(&node, &mut random).await;
         }
+        purge_dropped(&node).await;
         let recovery = recovery(node.store(), dir.path());
         let letting_go = async {
             for _ in 0..10 {

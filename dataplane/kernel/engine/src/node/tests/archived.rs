@@ -111,6 +111,13 @@ pub(super) fn chain(store: &Store, incarnation: u64) -> Chain {
     }
 }
 
+/// Purges the dropped databases, which would hold the archive.
+pub(super) async fn purge_dropped(node: &Node) {
+    for (database, _) in node.home.dropped() {
+        node.home.purge(&database).await.expect("purged");
+    }
+}
+
 /// All that a database is, but for its pages.
 fn face(database: &Database) -> String {
     let snapshot = database.published.load();
@@ -480,6 +487,7 @@ async fn old_objects_are_deleted_and_the_rest_replays() {
         for _ in 0..5 {
             do_something(&node, &mut random).await;
         }
+        purge_dropped(&node).await;
         writer.tick().await;
         assert_replays(&node, dir.path()).await;
     }
