@@ -158,8 +158,8 @@ pub struct DatabaseSpec {
     /// Blocks the database's clients until this field is removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub block: Option<Block>,
-    /// Whether a drop is refused, also that of `deletionPolicy: Delete` or `ttl`, and a `restoreInPlace`. Omit it
-    /// to leave the protection as it is.
+    /// Whether a drop is refused, also that of `deletionPolicy: Delete` or `ttl`, and a `restoreInPlace`.
+    /// Omit it to leave the protection as it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub delete_protection: Option<bool>,
     /// Standbys in other groups, in addition to the group's `standbyGroups`. A standby in another

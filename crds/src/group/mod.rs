@@ -309,8 +309,8 @@ pub struct ReplicationGroupSpec {
     #[serde(default)]
     pub service_monitor: bool,
     /// What happens to the data when this object is deleted. Retain keeps the object store's data and the
-    /// volumes. Delete waits until no database is left and none can be undropped, and then deletes the group's
-    /// data in the object store, and its members' volumes.
+    /// volumes. Delete waits until no database is left and none can be undropped, and then deletes the
+    /// group's data in the object store, and its members' volumes.
     #[serde(default)]
     pub deletion_policy: DeletionPolicy,
     /// Whether `deletionPolicy: Delete` purges the dropped databases at once, regardless of their

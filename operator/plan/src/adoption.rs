@@ -24,7 +24,8 @@ where
     let is_going = database.metadata.deletion_timestamp.is_some();
     let actual = actual.known().and_then(Option::as_ref);
     let recorded = recorded_id(database);
-    // An undropped database returns to its object, unless another one has asked for the undrop or has it already.
+    // An undropped database returns to its object, unless another one has asked for the undrop or has it
+    // already.
     if let Some(actual) = actual.filter(|actual| recorded.is_some_and(|id| actual.former_ids.contains(&id))) {
         let has_it = |other: &Database| recorded_id(other) == Some(actual.id) || is_made_for(actual, other);
         return others().into_iter().any(|other| has_it(other.borrow()));

@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 /// Body of `POST /restores`. It creates a database from the present or an earlier state of another one in the
-/// same object-store root. The last state of a dropped database under its own name is an undrop: the result has
-/// the tokens, the usage and all settings of its source, and its actions go on.
+/// same object-store root. The last state of a dropped database under its own name is an undrop: the result
+/// has the tokens, the usage and all settings of its source, and its actions go on.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[serde(expecting = "an object with a database and a source")]
@@ -40,8 +40,8 @@ pub struct StartRestore {
     /// Takes the schema, the history of its migrations and the procedures, but no rows.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub schema_only: bool,
-    /// The durability of the new database. By default it has its source's, and a group that cannot give that refuses
-    /// the request.
+    /// The durability of the new database. By default it has its source's, and a group that cannot give that
+    /// refuses the request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub durability: Option<Durability>,
 }

@@ -142,9 +142,9 @@ macro_rules! admin_operations {
         200 "the group, even if it already existed with the same settings",
         409 "the group cannot be created; the error gives the reason"; [pub fn create_group]
 
-    /// End a group that holds no databases, and delete its data in the object store. Its dropped databases pass to
-    /// another group of the server. The group accepts no new databases. Repeat the request until the response says
-    /// `ended`.
+    /// End a group that holds no databases, and delete its data in the object store. Its dropped databases
+    /// pass to another group of the server. The group accepts no new databases. Repeat the request until the
+    /// response says `ended`.
     end_group: delete "/groups/{name}" in "groups"
         (name: &GroupName) ? query: EndGroup, -> Group by core.end_group(name, query);
         200 "the group; `ended` once nothing of it is left in the object store",

@@ -263,8 +263,8 @@ pub struct ChangeFormatLevel {
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct EndGroup {
-    /// Purge the dropped databases, unless the server has a standby target of the group, or a group that one of
-    /// its databases has moved to.
+    /// Purge the dropped databases, unless the server has a standby target of the group, or a group that one
+    /// of its databases has moved to.
     #[serde(default)]
     pub purge_dropped: bool,
 }

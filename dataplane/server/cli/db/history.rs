@@ -87,8 +87,8 @@ pub(super) enum Command {
     },
     /// Bring back a dropped database within its retention period.
     ///
-    /// Under its own name, it has its tokens, settings, usage and branches, and its webhooks and schedules go on.
-    /// Under another name it is a copy, in which those are paused.
+    /// Under its own name, it has its tokens, settings, usage and branches, and its webhooks and schedules go
+    /// on. Under another name it is a copy, in which those are paused.
     Undrop {
         /// The name that the database had.
         name: DatabaseName,

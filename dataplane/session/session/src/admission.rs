@@ -83,7 +83,8 @@ impl<D: Databases> Sessions<D> {
         let token = caller.token.as_deref();
         self.auth.learn_key_of(token).await;
         let meant = Meant::of(caller).map(|meant| match (meant, caller.id) {
-            // The node that has relayed the request knows only the id from the token, which may precede an undrop.
+            // The node that has relayed the request knows only the id from the token, which may precede an
+            // undrop.
             (Meant::Named(name), Some(_)) => {
                 let by_id = name.parse().ok().and_then(|id| self.databases.name_of(id));
                 Meant::Named(by_id.unwrap_or(name))

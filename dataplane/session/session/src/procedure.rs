@@ -113,7 +113,8 @@ pub struct Transaction<'a> {
     /// Whether the errors of the client's statements have only their code, unless `RAISE` has caused them.
     /// SQLite's messages can quote rows that the statement does not return.
     pub hides_messages: bool,
-    /// The id by which the rows of its database name that database. An undrop keeps it, and a copy has another.
+    /// The id by which the rows of its database name that database. An undrop keeps it, and a copy has
+    /// another.
     pub database: DatabaseId,
     /// The id that the database has in the catalog.
     pub catalog_id: DatabaseId,

@@ -67,8 +67,8 @@ impl Receiver {
     }
 }
 
-/// Gives a database a webhook `out`, a schedule `tick` that counts in the table `ticks`, and a time to live for the
-/// table `old`.
+/// Gives a database a webhook `out`, a schedule `tick` that counts in the table `ticks`, and a time to live
+/// for the table `old`.
 pub(super) async fn add_actions(site: &Site, database: &str, receiver: &Receiver) {
     for table in ["ticks (at)", "old (made TEXT)"] {
         let created = site.sql(database, &format!("CREATE TABLE {table}")).await;

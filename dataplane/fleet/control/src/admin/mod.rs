@@ -174,8 +174,8 @@ impl NodeAdmin {
         }
     }
 
-    /// Names the present id of a branch's parent on other servers, if an undrop has changed it. A tenant needs its
-    /// template for nothing, so it costs no request.
+    /// Names the present id of a branch's parent on other servers, if an undrop has changed it. A tenant
+    /// needs its template for nothing, so it costs no request.
     async fn follow_undrops(&self, parent: &mut Parent) {
         if !parent.is_template
             && let Ok(Ok(id)) = tokio::time::timeout(OWNER_LOOKUP, self.node.last_id(parent.id)).await

@@ -1,7 +1,7 @@
 //! The [`Original`] is what a catalog says about the source of a new database.
 //!
-//! The pages of any database in the root can be read from the object store, but its settings are only in its group's
-//! catalog. For a group on other servers, a replay of that group's log archive gives the catalog.
+//! The pages of any database in the root can be read from the object store, but its settings are only in its
+//! group's catalog. For a group on other servers, a replay of that group's log archive gives the catalog.
 
 use super::source::Source;
 use super::{Histories, unavailable};
@@ -40,7 +40,8 @@ impl Histories {
             return Ok(None);
         };
         if info.dropped_at_ms.is_some() && group.serves() {
-            // The requests that ran during the drop may not be recorded yet. The undrop does not depend on them.
+            // The requests that ran during the drop may not be recorded yet. The undrop does not depend on
+            // them.
             let _ = usage::collect(&self.node, &group, Some(info.id), usage::MEMBER_TIMEOUT).await;
         }
         Ok(self.original_in(&group.catalog, source.id))

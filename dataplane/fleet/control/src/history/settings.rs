@@ -100,8 +100,8 @@ impl Histories {
     }
 }
 
-/// Whether a request is for the last state of a dropped database under its own name. It does not matter how the
-/// request selects its source, because a manifest can name only an id.
+/// Whether a request is for the last state of a dropped database under its own name. It does not matter how
+/// the request selects its source, because a manifest can name only an id.
 fn is_continued_by(original: &Original, request: &StartRestore) -> bool {
     let is_last_state = request.time_ms.is_none() && request.version.is_none() && !request.schema_only;
     original.revival.is_some() && original.name == request.database.name && is_last_state
@@ -116,7 +116,8 @@ fn child_policy(parent: DatabaseId, purpose: Purpose, format_level: u32) -> Poli
     }
 }
 
-/// The policy of a dropped database, without its time to live and without what refers to its versions and epochs.
+/// The policy of a dropped database, without its time to live and without what refers to its versions and
+/// epochs.
 fn restarted(policy: Policy) -> Policy {
     let policy = policy.with_restored(Version(0)).with_lossy_epoch(Epoch(0));
     policy.with_alarm(None).with_prepared(None).with_expiry(None)

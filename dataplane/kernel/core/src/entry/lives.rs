@@ -1,8 +1,9 @@
 //! What an undropped database remembers of the databases that it continues. Since level 8.
 //!
-//! An id is never reused, so an undrop creates a database with a new id, whose epochs and versions start again.
-//! Each stretch from a create or an undrop to the next drop is one *life*. Tokens, branches and the database's own
-//! rows still name the ids of the earlier lives, and webhooks and locks rely on numbers that only rise.
+//! An id is never reused, so an undrop creates a database with a new id, whose epochs and versions start
+//! again. Each stretch from a create or an undrop to the next drop is one *life*. Tokens, branches and the
+//! database's own rows still name the ids of the earlier lives, and webhooks and locks rely on numbers that
+//! only rise.
 
 use orion_api::DatabaseId;
 

@@ -157,8 +157,9 @@ impl Policy {
         }
     }
 
-    /// What the database is to its parent, if the policy shows that. Below level 8 it is not recorded, but only a
-    /// tenant starts the actions that it has copied, and only a tenant has both a parent and the placer's choice.
+    /// What the database is to its parent, if the policy shows that. Below level 8 it is not recorded, but
+    /// only a tenant starts the actions that it has copied, and only a tenant has both a parent and the
+    /// placer's choice.
     pub fn kinship(&self) -> Option<Kinship> {
         let starts_copies = self.alarm.is_some_and(|alarm| alarm.starts_copies);
         let was_placed = self.placed.and_then(|placed| placed.cause()) == Some(PlacementCause::Placed);

@@ -1,11 +1,11 @@
 //! Ends a group that has no databases, and deletes its data from the object store.
 //!
-//! Another group on the same node, the *heir*, inherits the dropped databases. Without an heir the end is refused,
-//! unless the request lets it purge them. While a database that has moved or was inherited exists, a copy of the log
-//! archive is [retained], so that the database can still be restored to a time in this group.
+//! Another group on the same node, the *heir*, inherits the dropped databases. Without an heir the end is
+//! refused, unless the request lets it purge them. While a database that has moved or was inherited exists, a
+//! copy of the log archive is [retained], so that the database can still be restored to a time in this group.
 //!
-//! Apart from that, only the small objects about names remain (`names/`, `revocations/` and `undropped/`). Other
-//! groups in the same object store rely on them.
+//! Apart from that, only the small objects about names remain (`names/`, `revocations/` and `undropped/`).
+//! Other groups in the same object store rely on them.
 //!
 //! INVARIANT: only a request that says so purges a database that can be undropped. Tested by
 //! `a_group_is_deleted_only_when_empty_and_then_takes_no_database`.
@@ -61,9 +61,9 @@ pub(super) type Keeping = Shared<BoxFuture<'static, Result<Option<Arc<Copied>>, 
 type IsInherited<'a> = &'a (dyn Fn(&group::Database) -> bool + Sync);
 
 impl Node {
-    /// Ends a group, gives its dropped databases to its heir, and deletes what it has in the object store for a
-    /// while. It is to be asked again until [`Hosted::is_empty`] says that nothing is left. The two groups may have
-    /// different leaders, so an error names the group that it is about.
+    /// Ends a group, gives its dropped databases to its heir, and deletes what it has in the object store for
+    /// a while. It is to be asked again until [`Hosted::is_empty`] says that nothing is left. The two groups
+    /// may have different leaders, so an error names the group that it is about.
     pub fn end_group<'a>(
         &'a self,
         hosted: &'a Hosted,
@@ -109,8 +109,8 @@ impl Node {
 }
 
 impl Hosted {
-    /// The first standby target among `others`, or else the first of them that a database has moved to. Unless the
-    /// dropped databases may be purged, any other group that has databases of its own will do too.
+    /// The first standby target among `others`, or else the first of them that a database has moved to.
+    /// Unless the dropped databases may be purged, any group that is no standby of another root will do too.
     fn heir_among<'a>(&self, others: &'a [Arc<Hosted>], request: EndGroup) -> Option<&'a Arc<Hosted>> {
         // At a lower level, the heir would not keep all that an undrop gives back.
         let level = self.group.catalog.format_level().min(UNDROP_FORMAT);

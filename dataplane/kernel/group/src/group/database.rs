@@ -62,7 +62,8 @@ pub struct Database {
     pub epoch: Epoch,
     /// The number of its base, until it has a checkpoint. See [`Database::base_epoch`].
     pub(super) first_base: Epoch,
-    /// The secret of the group that created it, if it has ever been offered or undropped. Else this group's applies.
+    /// The secret of the group that created it, if it has ever been offered or undropped. Else this group's
+    /// applies.
     pub secret: Option<Secret>,
     /// Present if it was undropped.
     pub earlier_lives: Option<Box<entry::EarlierLives>>,

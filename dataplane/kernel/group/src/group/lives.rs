@@ -1,7 +1,7 @@
 //! A database across its drops and undrops. See [`EarlierLives`] for the idea.
 //!
-//! INVARIANT: an undrop under the same name keeps the first id and the secret. The rows of webhooks, schedules, locks,
-//! sagas and bucket peers depend on nothing else, so they go on without a write. Tested by
+//! INVARIANT: an undrop under the same name keeps the first id and the secret. The rows of webhooks,
+//! schedules, locks, sagas and bucket peers depend on nothing else, so they go on without a write. Tested by
 //! `an_undrop_gives_the_tenant_back`.
 
 use super::{Catalog, Database, Group};
@@ -38,8 +38,8 @@ impl Database {
         self.id == id || self.former_ids().any(|former| former == id)
     }
 
-    /// How much longer than usual its change feed keeps events at `now_ms`, given the usual `retention`. The time in
-    /// which it was dropped does not count, until its readers have had that retention to catch up.
+    /// How much longer than usual its change feed keeps events at `now_ms`, given the usual `retention`. The
+    /// time in which it was dropped does not count, until its readers have had that retention to catch up.
     pub fn feed_extension(&self, retention: Duration, now_ms: u64) -> Duration {
         let age = Duration::from_millis(now_ms.saturating_sub(self.created_at_ms));
         let lives = self.earlier_lives.as_ref().filter(|_| age < retention);
@@ -51,7 +51,8 @@ impl Database {
         Epoch(self.earlier_lives.as_ref().map_or(0, |lives| lives.epochs) + self.epoch.0)
     }
 
-    /// The last epoch that may have begun with the loss of acknowledged writes, counted across all its lives, or 0.
+    /// The last epoch that may have begun with the loss of acknowledged writes, counted across all its lives,
+    /// or 0.
     pub fn lifetime_lossy_epoch(&self) -> Epoch {
         match (&self.earlier_lives, self.policy().lossy_epoch()) {
             (None, own) => own,
@@ -71,8 +72,8 @@ impl Database {
 }
 
 impl Catalog {
-    /// The database that has this id or had it before an undrop, unless it is dropped. It may be a standby's copy, or
-    /// may have moved away.
+    /// The database that has this id or had it before an undrop, unless it is dropped. It may be a standby's
+    /// copy, or may have moved away.
     pub fn known_by(&self, id: DatabaseId) -> Option<Arc<Database>> {
         if let Some(database) = self.maintained(id).filter(|database| !database.is_dropped()) {
             return Some(database);
@@ -123,8 +124,8 @@ impl Catalog {
 }
 
 impl Group {
-    /// Completes the tombstone that this group inherits with what `dropped` had from its group `source`: its secret,
-    /// and a durability above this group's.
+    /// Completes the tombstone that this group inherits with what `dropped` had from its group `source`: its
+    /// secret, and a durability above this group's.
     pub fn completed(&self, mut tombstone: Tombstone, source: &Catalog, dropped: &Database) -> Tombstone {
         let level = source.durability_of(dropped);
         if level > self.offered_durability().default {

@@ -1,5 +1,5 @@
-//! The one check of a database's protection. Whatever drops a database, or replaces all or part of its content with
-//! another state, calls it just before it does so.
+//! The one check of a database's protection. Whatever drops a database, or replaces all or part of its
+//! content with another state, calls it just before it does so.
 
 use super::Database;
 use orion_api::{Code, DatabaseName};

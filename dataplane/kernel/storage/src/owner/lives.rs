@@ -1,8 +1,9 @@
 //! Leads from an id that a database had before an undrop to the id that it has now.
 //!
-//! A server of a fleet needs that for a token, a branch or a saga that names the earlier id, and the owner chain of
-//! that id ends with the drop. So each id of an undropped database has a record with the database's name and its
-//! first id. The name leads to its last holder, which continues the database if it has the same first id.
+//! A server of a fleet needs that for a token, a branch or a saga that names the earlier id, and the owner
+//! chain of that id ends with the drop. So each id of an undropped database has a record with the database's
+//! name and its first id. The name leads to its last holder, which continues the database if it has the same
+//! first id.
 //!
 //! The records are never deleted, because a token need not expire.
 

@@ -109,7 +109,8 @@ pub(super) fn renew(id: Uuid, ttl: Duration) -> Job<Option<Lease>> {
 /// Grants a lock, unless a holder conflicts.
 ///
 /// INVARIANT: an exclusive grant has a higher token than all earlier grants of its name. Tokens follow the epoch and
-/// the version, which also rise in a takeover, a restore in place and an undrop. Tested by `fencing_tokens_only_rise`.
+/// the version, which also rise in a takeover, a restore in place and an undrop. Tested by
+/// `fencing_tokens_only_rise`.
 pub(super) fn grant(
     entry: Arc<group::Database>,
     waits: Arc<Waits>,

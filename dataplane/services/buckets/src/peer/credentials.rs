@@ -1,8 +1,9 @@
 //! A peer's credentials, which are encrypted because every reader of the database can see their row.
 //!
 //! The key derives from the database's secret and first id, the bucket and the URL. Moves, promotions,
-//! recoveries and undrops keep all four. A branch, a restore or an import has another id, so it cannot decrypt
-//! the row and does not send to the original's peers. For that reason, a peer without a token has credentials too.
+//! recoveries and undrops keep all four. A branch, a restore or an import has another id, so it cannot
+//! decrypt the row and does not send to the original's peers. For that reason, a peer without a token has
+//! credentials too.
 
 use super::Error;
 use crate::json;

@@ -10,7 +10,8 @@ use orion_core::entry::TokenKeys;
 /// What a new token is for.
 #[derive(Clone, Copy, Debug)]
 pub enum Covers<'a> {
-    /// One database, which has these keys. The token names its id, so another database of its name rejects it.
+    /// One database, which has these keys. The token names its id, so another database of its name rejects
+    /// it.
     Database(DatabaseId, Option<&'a TokenKeys>),
     /// All databases, or those of the provisioner that asks.
     Managed,

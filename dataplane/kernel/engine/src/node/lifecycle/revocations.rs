@@ -1,8 +1,8 @@
 //! Revokes the tokens of one database, and keeps them revoked across a drop.
 //!
 //! A database with keys of its own rejects the group's tokens for its name. A later database of that name has
-//! the group's keys again, so it rejects those tokens by their issue time instead. An undropped database has the
-//! keys and the revocations that it had at its drop.
+//! the group's keys again, so it rejects those tokens by their issue time instead. An undropped database has
+//! the keys and the revocations that it had at its drop.
 //!
 //! INVARIANT: the object store has the revocation before the name is free, and a create reads it after it has
 //! won the name. Tested by `tokens_that_a_dropped_database_revoked_do_not_open_the_next_one`.
@@ -83,8 +83,8 @@ impl Hosted {
         Ok(())
     }
 
-    /// The keys of an undropped database: the `keys` that it had at its drop. If another database has had the name
-    /// since and has revoked tokens, those that were issued after the drop stay revoked.
+    /// The keys of an undropped database: the `keys` that it had at its drop. If another database has had the
+    /// name since and has revoked tokens, those that were issued after the drop stay revoked.
     ///
     /// INVARIANT: an undrop makes exactly the tokens valid that were valid at the drop. Tested by
     /// `an_undrop_restores_exactly_the_tokens_that_were_valid`.

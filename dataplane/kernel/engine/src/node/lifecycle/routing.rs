@@ -34,7 +34,8 @@ impl Node {
         known.find(|database| database.holds_name())
     }
 
-    /// The last id of the database that has had this one, in any group of the root. Only an undrop changes it.
+    /// The last id of the database that has had this one, in any group of the root. Only an undrop changes
+    /// it.
     pub async fn last_id(&self, id: DatabaseId) -> Result<DatabaseId, orion_storage::owner::Error> {
         match self.served_by_id(id) {
             Some(database) => Ok(database.id),

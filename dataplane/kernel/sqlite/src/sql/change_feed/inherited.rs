@@ -8,7 +8,8 @@ use rusqlite::OpenFlags;
 /// The type of a b-tree page with children (SQLite's file format, 1.6).
 const INTERIOR: u8 = 5;
 
-/// Whether a database may have one of the server's tables. This reads only the pages of its schema, through `read`.
+/// Whether a database may have one of the server's tables. This reads only the pages of its schema, through
+/// `read`.
 pub fn may_have_table<P: AsRef<[u8]>, E>(
     table: &str,
     page_count: u32,
