@@ -20,7 +20,13 @@ const SOURCES: [&str; 9] = [
 ];
 
 /// The files at the root that can refer to the manual.
-const ROOT_FILES: [&str; 4] = ["README.md", "CONTRIBUTING.md", "Makefile", "install.sh"];
+const ROOT_FILES: [&str; 5] = [
+    "README.md",
+    "CHANGELOG.md",
+    "CONTRIBUTING.md",
+    "Makefile",
+    "install.sh",
+];
 
 /// Whether a file or folder is hidden, or was written by a build.
 fn is_ignored(name: &str) -> bool {
