@@ -123,8 +123,8 @@ spec:
                 type: object
               deleteProtection:
                 description: |-
-                  Whether a drop is refused, also that of `deletionPolicy: Delete`. Omit it to leave the protection as
-                  it is.
+                  Whether a drop is refused, also that of `deletionPolicy: Delete` or `ttl`, and a `restoreInPlace`.
+                  Omit it to leave the protection as it is.
                 type: boolean
               deletionPolicy:
                 default: Retain

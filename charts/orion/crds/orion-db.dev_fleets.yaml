@@ -482,8 +482,8 @@ spec:
                         default: Retain
                         description: |-
                           What happens to the data when this object is deleted. Retain keeps the object store's data and the
-                          volumes. Delete waits until no database is left, and then deletes the group's data in the object
-                          store, regardless of `tombstoneRetention`, and its members' volumes.
+                          volumes. Delete waits until no database is left and none can be undropped, and then deletes the
+                          group's data in the object store, and its members' volumes.
                         enum:
                         - Retain
                         - Delete
@@ -1380,6 +1380,11 @@ spec:
                         x-kubernetes-validations:
                         - message: "publicUrl: must be an http:// or https:// URL without a user or a query"
                           rule: "self.matches('^https?://([-_.a-zA-Z0-9]+|\\\\[[0-9a-fA-F:]+\\\\])(:[0-9]{1,5})?(/[^ ?#]*)?$')"
+                      purgeDropped:
+                        description: |-
+                          Whether `deletionPolicy: Delete` purges the dropped databases at once, regardless of their
+                          `tombstoneRetention`.
+                        type: boolean
                       replaceUnreachableAfter:
                         description: |-
                           A member is replaced when its Node has been unreachable for this long, and the group has a quorum
