@@ -5,15 +5,17 @@
 
 use super::likeness::{Compared, Likeness};
 use super::staging;
+use super::successor::{Succession, Successor};
 use super::tables::{Columns, Table};
 use orion_lexer::names::REBUILD_COPY;
 use rusqlite::{Connection, Result};
 
 /// A table that holds the rows of another. Its names are in lower case.
 pub(in crate::sql) struct Heir {
+    /// Begins with `temp.` if the table is temporary.
     pub(in crate::sql) table: String,
-    pub(in crate::sql) column: String,
-    /// Whether its name says that it exists only for a rebuild.
+    pub(in crate::sql) column: Successor,
+    /// Whether its name says that it exists only for a rebuild, and it outlasts the connection.
     pub(in crate::sql) is_staging: bool,
 }
 
@@ -21,21 +23,36 @@ struct Original<'a> {
     table: &'a Table,
     columns: Columns,
     column: String,
+    /// The name that its rows had before, or else its own.
+    home: String,
 }
 
-/// The heirs of the table `name` of the main schema, and of its `column`.
-pub(in crate::sql) fn heirs(sqlite: &Connection, name: &str, column: &str) -> Result<Vec<Heir>> {
+/// The heirs of the table `name`, and of its `column`. `home` is the name that its rows had before.
+pub(in crate::sql) fn heirs(
+    sqlite: &Connection,
+    name: &str,
+    column: &str,
+    home: Option<&str>,
+) -> Result<Vec<Heir>> {
     let tables = Table::all(sqlite)?;
-    let Some((table, later)) = Table::with_later(&tables, name) else {
+    let is_named = |table: &Table| table.label().eq_ignore_ascii_case(name);
+    let Some(position) = tables.iter().position(is_named) else {
         return Ok(Vec::new());
     };
+    let table = &tables[position];
     let original = Original {
         table,
         columns: table.columns(sqlite)?,
         column: column.to_ascii_lowercase(),
+        home: home.unwrap_or(name).to_ascii_lowercase(),
     };
-    let in_main = later.iter().filter(|candidate| candidate.is_main());
-    in_main
+    let mut candidates = Vec::from_iter(&tables[position + 1..]);
+    if !table.is_main() {
+        // Temporary tables come last, whenever they were created.
+        candidates.extend(Table::with_later(&tables, &original.home).map(|(home, _)| home));
+    }
+    candidates
+        .into_iter()
         .filter_map(|candidate| original.heir(sqlite, candidate).transpose())
         .collect()
 }
@@ -46,21 +63,22 @@ impl Original<'_> {
         let is_of_dialect = candidate.name == REBUILD_COPY || self.table.name == REBUILD_COPY;
         let is_staging = is_of_dialect || staging::is_name_for(&candidate.name, &self.table.name);
         let column = if is_of_dialect {
-            Some(self.column.clone())
+            Some(Successor::Certain(self.column.clone()))
         } else {
             self.column_in(sqlite, candidate)?
         };
         Ok(column.map(|column| Heir {
-            table: candidate.name.clone(),
+            table: candidate.label(),
             column,
-            is_staging,
+            is_staging: is_staging && candidate.is_main(),
         }))
     }
 
-    /// The name of the column in `candidate`, if that is a copy and has it.
-    fn column_in(&self, sqlite: &Connection, candidate: &Table) -> Result<Option<String>> {
+    /// The successor of the column in `candidate`, if that is a copy and has it.
+    fn column_in(&self, sqlite: &Connection, candidate: &Table) -> Result<Option<Successor>> {
         // Some tools move the rows to a staging table and back.
         let has_staging_name = staging::is_name_for(&candidate.name, &self.table.name)
+            || staging::is_name_for(&candidate.name, &self.home)
             || staging::is_name_for(&self.table.name, &candidate.name);
         let columns = candidate.columns(sqlite)?;
         let shared = self
@@ -74,9 +92,21 @@ impl Original<'_> {
         if !shares_most && !has_staging_name {
             return Ok(None);
         }
+        let succession = Succession {
+            column: &self.column,
+            original: &self.columns.all,
+            copy: &columns.all,
+        };
         if self.table.is_empty(sqlite)? {
-            let is_copy = has_staging_name && shares_most && candidate.is_empty(sqlite)?;
-            return Ok(same_name.filter(|_| is_copy));
+            let is_namesake = staging::is_namesake(&candidate.name, &self.table.name)
+                || staging::is_namesake(&self.table.name, &candidate.name);
+            let renames_nothing = columns.has_all(&self.columns.all) || self.columns.has_all(&columns.all);
+            let is_named_as_copy = has_staging_name || (is_namesake && renames_nothing);
+            let is_copy = is_named_as_copy && candidate.is_empty(sqlite)?;
+            return Ok(match succession.by_names().filter(|_| is_copy) {
+                Some(Successor::Certain(column)) if !shares_most => Some(Successor::Guessed(column)),
+                successor => successor,
+            });
         }
         let original = Compared {
             table: self.table,
@@ -98,19 +128,9 @@ impl Original<'_> {
             let is_copy = likeness.carries_most_telling_columns()
                 || (has_staging_name && (likeness.carries_any() || likeness.has_only_keys()));
             if is_copy {
-                return Ok(same_name.clone().or_else(|| self.renamed_in(&likeness)));
+                return Ok(succession.by_values(&likeness));
             }
         }
         Ok(None)
-    }
-
-    /// The one new column that has the values of the column.
-    fn renamed_in(&self, likeness: &Likeness) -> Option<String> {
-        let mut carriers = likeness.carriers_of(&self.column);
-        carriers.retain(|carrier| !self.columns.all.contains(carrier));
-        match carriers[..] {
-            [only] => Some(only.clone()),
-            _ => None,
-        }
     }
 }

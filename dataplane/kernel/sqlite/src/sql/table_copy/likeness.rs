@@ -94,6 +94,20 @@ impl Likeness {
         self.has_pairs && (self.original.is_empty() || self.copy.is_empty())
     }
 
+    /// Whether the tables share keys, and the original has no other values.
+    pub(super) fn has_nothing_to_carry(&self) -> bool {
+        self.has_pairs && self.original.is_empty()
+    }
+
+    pub(super) fn carries_under_its_name(&self) -> bool {
+        self.of_one_name().any(|(sample, other)| other.carries(sample))
+    }
+
+    /// Whether both tables have a column of one name, with different values.
+    pub(super) fn contradicts(&self) -> bool {
+        self.of_one_name().any(|(sample, other)| !other.carries(sample))
+    }
+
     pub(super) fn carries_any(&self) -> bool {
         self.original.iter().any(|sample| self.is_carried(sample))
     }
@@ -106,14 +120,25 @@ impl Likeness {
         2 * self.telling().filter(|sample| self.is_carried(sample)).count() > self.telling().count()
     }
 
-    /// The columns of the copy that carry a column of the original.
-    pub(super) fn carriers_of<'a>(&'a self, column: &str) -> Vec<&'a String> {
-        let sample = self.original.iter().find(|sample| sample.column == column);
-        let carriers = self
-            .copy
-            .iter()
-            .filter(|other| sample.is_some_and(|sample| other.carries(sample)));
-        carriers.map(|carrier| &carrier.column).collect()
+    /// The columns of the original that a column of the copy carries best.
+    pub(super) fn sources_of(&self, column: &str) -> Vec<&str> {
+        let Some(copied) = self.copy.iter().find(|sample| sample.column == column) else {
+            return Vec::new();
+        };
+        let carried = self.original.iter().filter(|sample| copied.carries(sample));
+        let best = carried.clone().map(|sample| copied.agreement(sample)).max();
+        carried
+            .filter(|sample| Some(copied.agreement(sample)) == best)
+            .map(|sample| sample.column.as_str())
+            .collect()
+    }
+
+    /// Each column of the original, with the copy's column of that name.
+    fn of_one_name(&self) -> impl Iterator<Item = (&Sample, &Sample)> {
+        self.original.iter().filter_map(|sample| {
+            let other = self.copy.iter().find(|other| other.column == sample.column)?;
+            Some((sample, other))
+        })
     }
 
     fn is_carried(&self, sample: &Sample) -> bool {
@@ -136,13 +161,20 @@ impl Sample {
 
     /// A rebuild often replaces NULL with a default, so those pairs do not count.
     fn carries(&self, original: &Sample) -> bool {
+        2 * self.agreement(original) > original.values.iter().flatten().count()
+    }
+
+    /// The number of pairs in which both have the same value.
+    fn agreement(&self, original: &Sample) -> usize {
         let pairs = original.values.iter().zip(&self.values);
-        let equal = pairs.filter(|(value, copied)| value.is_some() && value == copied);
-        2 * equal.count() > original.values.iter().flatten().count()
+        pairs
+            .filter(|(value, copied)| value.is_some() && value == copied)
+            .count()
     }
 }
 
 /// A number and its text have the same hash, because a new type of the column converts one into the other.
+/// Case and surrounding spaces do not count either, because rebuilds often normalize them.
 fn hash(value: ValueRef<'_>) -> Option<u64> {
     match value {
         ValueRef::Null => None,
@@ -150,7 +182,8 @@ fn hash(value: ValueRef<'_>) -> Option<u64> {
         ValueRef::Real(number) => Some(number.to_bits()),
         ValueRef::Text(bytes) | ValueRef::Blob(bytes) => {
             let number = str::from_utf8(bytes).ok().and_then(|text| text.parse().ok());
-            Some(number.map_or_else(|| xxh3_64(bytes), f64::to_bits))
+            let of_text = || xxh3_64(&bytes.trim_ascii().to_ascii_lowercase());
+            Some(number.map_or_else(of_text, f64::to_bits))
         }
     }
 }

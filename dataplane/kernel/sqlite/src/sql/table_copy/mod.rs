@@ -13,7 +13,9 @@ mod heirs;
 mod likeness;
 mod parent;
 mod staging;
+mod successor;
 mod tables;
 
 pub(super) use heirs::{Heir, heirs};
 pub(super) use parent::{Evidence, children, evidence};
+pub(super) use successor::Successor;

@@ -7,7 +7,8 @@
 //! - It has the columns that the parent's children refer to, under the same names.
 //! - It has every key of the parent that a child row refers to.
 //!
-//! Many unrelated tables could do that, so its values and its name decide.
+//! Many unrelated tables could do that, so its values and its name decide. Weak evidence makes a `Copy`, which
+//! can only get a DROP refused. Only a `Replacement` is trusted without a check.
 
 use super::likeness::{Compared, Likeness};
 use super::staging;
@@ -19,11 +20,11 @@ use std::collections::HashSet;
 /// What a later table says about a DROP of the parent, from the weakest to the strongest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::sql) enum Evidence {
-    /// It is named as the parent's replacement, and cannot take over the children.
+    /// It is named and shaped as the parent's replacement, and cannot take over the children.
     Unfit,
-    /// It can take them over, and has the parent's values or a staging name. It may be a backup.
+    /// It can take them over, and has the parent's values, its name or a staging name. It may be a backup.
     Copy,
-    /// It has both, and has a primary key if the parent has one.
+    /// It has the values and a staging name, and has a primary key if the parent has one.
     Replacement,
 }
 
@@ -133,8 +134,11 @@ impl Parent<'_> {
     fn evidence_of(&self, sqlite: &Connection, candidate: &Table) -> Result<Option<Evidence>> {
         let columns = candidate.columns(sqlite)?;
         let is_staging = staging::is_name_for(&candidate.name, &self.table.name);
+        let is_namesake = staging::is_namesake(&candidate.name, &self.table.name);
+        let has_most_columns = columns.has_most(&self.columns.all);
         if !self.can_be_taken_over(sqlite, candidate, &columns)? {
-            let is_unfit = is_staging && candidate.name.contains(&self.table.name);
+            let is_lookalike = has_most_columns && !self.family.contains(candidate.name.as_str());
+            let is_unfit = is_namesake && (is_staging || is_lookalike);
             return Ok(is_unfit.then_some(Evidence::Unfit));
         }
         let original = Compared {
@@ -148,12 +152,24 @@ impl Parent<'_> {
         let key = self.references[0].to;
         let likeness = Likeness::of(sqlite, original, copy, key, key)?;
         if !is_staging {
-            let is_copy = likeness.carries_a_telling_column()
+            // A rebuild may convert or drop every telling column, and then only the name is left.
+            let is_copy = (is_namesake && (has_most_columns || !likeness.contradicts()))
+                || likeness.carries_a_telling_column()
                 || (likeness.has_only_keys() && candidate.has_as_many_rows(sqlite, self.table)?);
             return Ok(is_copy.then_some(Evidence::Copy));
         }
         let keeps_key = self.columns.primary_key.is_empty() || !columns.primary_key.is_empty();
-        if candidate.is_main() && keeps_key && (likeness.carries_any() || likeness.has_only_keys()) {
+        let has_values = if is_namesake {
+            likeness.carries_a_telling_column()
+                || likeness.carries_under_its_name()
+                || likeness.has_nothing_to_carry()
+        } else {
+            // A name such as `temp` does not say which table it stands for, so the rows must.
+            likeness.carries_a_telling_column()
+                && likeness.carries_under_its_name()
+                && candidate.has_as_many_rows(sqlite, self.table)?
+        };
+        if candidate.is_main() && keeps_key && has_values {
             return Ok(Some(Evidence::Replacement));
         }
         Ok(Some(Evidence::Copy))

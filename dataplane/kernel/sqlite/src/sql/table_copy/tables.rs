@@ -30,6 +30,10 @@ impl Columns {
     pub(super) fn has_all(&self, wanted: &[String]) -> bool {
         wanted.iter().all(|column| self.all.contains(column))
     }
+
+    pub(super) fn has_most(&self, wanted: &[String]) -> bool {
+        2 * wanted.iter().filter(|column| self.all.contains(column)).count() > wanted.len()
+    }
 }
 
 impl Table {
@@ -70,6 +74,15 @@ impl Table {
 
     pub(super) fn is(&self, other: &Table) -> bool {
         std::ptr::eq(self, other)
+    }
+
+    /// Its name, after `temp.` if it is temporary.
+    pub(super) fn label(&self) -> String {
+        if self.is_main() {
+            self.name.clone()
+        } else {
+            format!("{}.{}", self.schema, self.name)
+        }
     }
 
     pub(super) fn path(&self) -> String {

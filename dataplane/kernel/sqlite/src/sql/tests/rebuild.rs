@@ -168,6 +168,7 @@ fn the_rebuilds_of_tools_need_neither_a_transaction_nor_the_pragma() {
         "__new_author",
         "new__author",
         "author_new",
+        "author_new_05eea9cb4a84",
         "AuthorNew",
         "_alembic_tmp_author",
         "_knex_temp_alter123",
@@ -205,6 +206,12 @@ fn a_copy_that_may_be_a_backup_leaves_no_orphans() {
         keyed("archive", "id, name"),
         keyed("tmp_author_backup", "id, name"),
         keyed("new_author", "id, 'other ' || id"),
+        "CREATE TABLE tmp_2024 (id INTEGER PRIMARY KEY); INSERT INTO tmp_2024 VALUES (1), (2)".to_owned(),
+        "CREATE TABLE tmp_author (id INTEGER PRIMARY KEY); INSERT INTO tmp_author VALUES (1), (2)".to_owned(),
+        keyed("temp", "id, 1"),
+        keyed("tmp_author", "id, 1"),
+        "CREATE TABLE temp (id INTEGER PRIMARY KEY, is_active); INSERT INTO temp VALUES (1, 1), (2, 1)"
+            .to_owned(),
     ];
     for copy in &copies {
         for drop in [
@@ -228,6 +235,51 @@ fn a_copy_that_may_be_a_backup_leaves_no_orphans() {
             script(&mut connection, "DELETE FROM author; DROP TABLE author");
         }
     }
+}
+
+#[test]
+fn a_rebuild_that_converts_or_drops_the_telling_columns_keeps_the_children_or_is_refused() {
+    let copies = [
+        ("author2", "name, age", "name || '!', age + 1"),
+        ("author_copy", "first, last", "name || 'x', name || 'y'"),
+        ("author_backup", "is_active", "is_active"),
+        ("writers", "name", "upper(name)"),
+    ];
+    for (name, columns, values) in copies {
+        let columns = format!("(id INTEGER PRIMARY KEY, {columns})");
+        let copy =
+            format!("CREATE TABLE {name} {columns}; INSERT INTO {name} SELECT id, {values} FROM author");
+        for ending in [
+            format!("ALTER TABLE {name} RENAME TO author"),
+            format!(
+                "CREATE TABLE author {columns}; INSERT INTO author SELECT * FROM {name}; DROP TABLE {name}"
+            ),
+        ] {
+            let (_memory, mut connection) = writer();
+            script(&mut connection, &format!("{}; {copy}", library("CASCADE")));
+            assert_eq!(
+                error(&mut connection, "DROP TABLE author").kind(),
+                Kind::Constraint,
+                "{copy}"
+            );
+            script(
+                &mut connection,
+                &format!("BEGIN; DROP TABLE author; {ending}; COMMIT"),
+            );
+            assert_eq!(shown(&mut connection, BOOKS), "'2 2'", "{copy}; {ending}");
+        }
+    }
+}
+
+#[test]
+fn a_lone_drop_is_refused_if_a_namesake_has_some_of_the_rows() {
+    let (_memory, mut connection) = writer();
+    let copy = "CREATE TABLE author_v2 AS SELECT * FROM author WHERE id = 1";
+    script(&mut connection, &format!("{}; {copy}", library("CASCADE")));
+    assert_eq!(
+        error(&mut connection, "DROP TABLE author").kind(),
+        Kind::Constraint
+    );
 }
 
 #[test]

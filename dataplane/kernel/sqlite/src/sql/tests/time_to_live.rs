@@ -145,6 +145,16 @@ fn a_time_to_live_follows_a_rebuild() {
         };
         for staged in [
             swap("__new_event"),
+            swap("event_new_05eea9cb4a84"),
+            there_and_back("event_backup"),
+            format!(
+                "ALTER TABLE event RENAME TO event_old; {}; DROP TABLE event_old",
+                copy("event_old", "event")
+            ),
+            format!(
+                "{}; ALTER TABLE event RENAME TO kept; ALTER TABLE new_event RENAME TO event",
+                copy("event", "new_event")
+            ),
             there_and_back("__temp__event"),
             there_and_back("_pg_copy"),
         ] {
@@ -167,6 +177,72 @@ fn a_time_to_live_follows_a_rebuild() {
         let renames = "CREATE TABLE new_event AS SELECT id, message, at AS made FROM event;
             DROP TABLE event; ALTER TABLE new_event RENAME TO event";
         assert_leaves(columns, ROWS, renames, "event.made");
+    }
+}
+
+#[test]
+fn a_time_to_live_follows_its_rows_through_a_temporary_table() {
+    for rows in [ROWS, ""] {
+        for name in ["__temp__event", "event_backup"] {
+            let (_memory, mut connection) = database(KEYED, rows);
+            let rebuild = format!(
+                "BEGIN; CREATE TEMP TABLE {name} AS SELECT * FROM event; DROP TABLE event;
+                 CREATE TABLE event {KEYED}; INSERT INTO event SELECT * FROM {name}; DROP TABLE {name}; COMMIT"
+            );
+            script(&mut connection, &rebuild);
+            assert_eq!(acting(&mut connection), "event.at", "{name}: {rows}");
+        }
+    }
+}
+
+#[test]
+fn the_rebuild_of_another_table_with_its_former_name_takes_no_time_to_live() {
+    let statements = format!(
+        "ALTER TABLE event RENAME TO log; CREATE TABLE event {CALENDAR}; CREATE TABLE new_event {CALENDAR};
+         DROP TABLE event; ALTER TABLE new_event RENAME TO event"
+    );
+    assert_leaves(KEYED, "", &statements, "log.at");
+}
+
+#[test]
+fn a_time_to_live_follows_the_values_of_its_column_or_is_paused() {
+    let rows = "INSERT INTO event VALUES (5, 'up', '2099-01-01', '2001-01-01'), (9, 'down', '2099-01-02', '2001-01-02')";
+    let all = "id, message, at, made";
+    for (rows, columns, values, expected) in [
+        (rows, "message, expires, at", all, "expires active 0"),
+        (rows, "message, made, at", all, "made active 0"),
+        (rows, "note, at, created", all, "at active 0"),
+        (
+            rows,
+            "message, at, made",
+            "id, message, at || 'T00:00', made",
+            "at active 0",
+        ),
+        (rows, "message, at", "id, message, made", "at paused 1"),
+        ("", "note, at, made", all, "at active 0"),
+        ("", "message, expires, at", all, "expires paused 1"),
+        (
+            "",
+            "message, made, expires",
+            "id, message, made, at",
+            "expires paused 1",
+        ),
+    ] {
+        let (_memory, mut connection) = database("(id INTEGER PRIMARY KEY, message, at, made)", rows);
+        let rebuild = format!(
+            "UPDATE _orion_actions SET state = 'active';
+             CREATE TABLE event_new_4fae08 (id INTEGER PRIMARY KEY, {columns});
+             INSERT INTO event_new_4fae08 SELECT {values} FROM event;
+             DROP TABLE event; ALTER TABLE event_new_4fae08 RENAME TO event"
+        );
+        script(&mut connection, &rebuild);
+        let definition = "SELECT (definition ->> 'column') || ' ' || state || ' ' || (error NOT NULL) \
+            FROM _orion_actions WHERE (kind, name) = ('ttl', 'event')";
+        assert_eq!(
+            shown(&mut connection, definition),
+            format!("'{expected}'"),
+            "{rows}; {rebuild}"
+        );
     }
 }
 

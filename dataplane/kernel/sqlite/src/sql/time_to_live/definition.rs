@@ -3,24 +3,32 @@
 //! | column | content |
 //! |---|---|
 //! | `kind` | `ttl`, or `ttl_heir` while it waits. `orion-actions` neither shows nor runs the latter |
-//! | `name` | the table |
+//! | `name` | the table, after `temp.` if it waits on a temporary one |
 //! | `definition` | JSON, whose field `column` names the column |
 //! | `position` | its *home*: the name of its table before the last rename, or before the drop if it waits |
 //! | `due_ms` | when it stops waiting |
 //!
 //! The other columns belong to `orion-actions`. They pass on unchanged, so a paused definition stays paused.
+//! One that passes to a guessed column is paused, and gets an error that says why.
 
+use super::place::Place;
 use crate::sql::schema;
 use crate::sql::shadow_index::run;
+use crate::sql::table_copy::Successor;
 use rusqlite::{Connection, Params, Result};
 
 const ACTING: &str = "ttl";
 const WAITING: &str = "ttl_heir";
 
-/// Copies the row `?1`, `?2` as `?3`, `?4` with the column `?5`, the home `?6` and the end
-/// `?7`. A table that has such a row keeps it.
-const COPY: &str = "INSERT INTO main._orion_actions (kind, name, definition, position, due_ms, database_id, state, salt) \
-    SELECT ?3, ?4, json_set(definition, '$.column', ?5), ?6, ?7, database_id, state, salt FROM main._orion_actions \
+const GUESSED: &str =
+    "a rebuild of the table left it unclear which column has the times; check the column, and resume";
+
+/// Copies the row `?1`, `?2` as `?3`, `?4` with the column `?5`, the home `?6` and the end `?7`. An error `?8`
+/// pauses the copy. A table that has such a row keeps it.
+const COPY: &str = "INSERT INTO main._orion_actions \
+    (kind, name, definition, position, due_ms, database_id, state, error, salt) \
+    SELECT ?3, ?4, json_set(definition, '$.column', ?5), ?6, ?7, database_id, \
+    iif(?8 IS NULL, state, 'paused'), coalesce(?8, error), salt FROM main._orion_actions \
     WHERE kind = ?1 AND name = ?2 \
     AND NOT EXISTS (SELECT 1 FROM main._orion_actions WHERE kind = ?3 AND name = ?4 COLLATE NOCASE)";
 
@@ -28,7 +36,7 @@ pub(super) struct Definition {
     kind: String,
     pub(super) table: String,
     pub(super) column: String,
-    home: Option<String>,
+    pub(super) home: Option<String>,
     pub(super) until_ms: Option<i64>,
 }
 
@@ -74,6 +82,11 @@ impl Definition {
         write(sqlite, delete, (&self.kind, &self.table))
     }
 
+    pub(super) fn forget_home(&self, sqlite: &Connection) -> Result<()> {
+        let update = "UPDATE main._orion_actions SET position = NULL WHERE kind = ? AND name = ?";
+        write(sqlite, update, (&self.kind, &self.table))
+    }
+
     pub(super) fn rename(&self, sqlite: &Connection, table: &str, column: &str) -> Result<()> {
         let leaves_home = !self.is_waiting() && !table.eq_ignore_ascii_case(&self.table);
         let home = if leaves_home {
@@ -91,29 +104,61 @@ impl Definition {
         &self,
         sqlite: &Connection,
         heir: &str,
-        column: &str,
+        column: &Successor,
         until_ms: Option<i64>,
     ) -> Result<()> {
         let home = &self.table;
+        let error = error_for(column);
+        let is_same = column.name().eq_ignore_ascii_case(&self.column);
+        let column = if is_same {
+            self.column.as_str()
+        } else {
+            column.name()
+        };
         write(
             sqlite,
             COPY,
-            (&self.kind, &self.table, WAITING, heir, column, home, until_ms),
+            (
+                &self.kind,
+                &self.table,
+                WAITING,
+                heir,
+                column,
+                home,
+                until_ms,
+                error,
+            ),
         )
     }
 
     /// Makes it act on the table that has its home's name. No other heir waits for that name any longer.
-    pub(super) fn resume_on(&self, sqlite: &Connection, table: &str, column: &str) -> Result<()> {
+    pub(super) fn resume_on(&self, sqlite: &Connection, home: &Place, column: &Successor) -> Result<()> {
+        let table = &home.table;
+        let error = error_for(column);
+        let column = home.spelling_of(column.name());
         let nothing = None::<i64>;
         write(
             sqlite,
             COPY,
-            (&self.kind, &self.table, ACTING, table, column, nothing, nothing),
+            (
+                &self.kind,
+                &self.table,
+                ACTING,
+                table,
+                column,
+                nothing,
+                nothing,
+                error,
+            ),
         )?;
         self.end(sqlite)?;
         let others = "DELETE FROM main._orion_actions WHERE kind = ? AND position = ? COLLATE NOCASE";
         write(sqlite, others, (WAITING, table))
     }
+}
+
+fn error_for(column: &Successor) -> Option<&'static str> {
+    matches!(column, Successor::Guessed(_)).then_some(GUESSED)
 }
 
 fn write(sqlite: &Connection, sql: &str, parameters: impl Params) -> Result<()> {

@@ -12,7 +12,7 @@
 //! A rebuild drops the table too. If the table has [heirs](table_copy::heirs) then, each gets a definition that
 //! *waits*, and deletes nothing. That acts again once its rows are back under the table's name: because the heir
 //! is renamed, or because it is dropped and the table of that name is its own heir. A table that was renamed
-//! out of the way passes its definition back in the same manner.
+//! out of the way passes its definition back in the same manner, and also when an heir is renamed to its old name.
 //!
 //! INVARIANT: a time to live never deletes rows of a table that only has the name of its own. Tested by
 //! `a_later_table_or_column_of_the_same_name_gets_no_time_to_live`.
@@ -24,7 +24,7 @@ use super::connection::Connection;
 use super::dialect::tokens;
 use super::row_changes::{Effect, Stepped, Undo};
 use super::statement::failure;
-use super::table_copy::{self, Heir};
+use super::table_copy::{self, Heir, Successor};
 use definition::Definition;
 use place::Place;
 use rusqlite::{Result, ffi};
@@ -36,8 +36,10 @@ const WAIT_MS: i64 = 3_600_000;
 struct Watched {
     definition: Definition,
     place: Place,
-    /// Empty unless the statement drops the table.
+    /// Empty unless the statement may drop the table, or rename another one to its home.
     heirs: Vec<Heir>,
+    /// Whether the definition acts, and another table has the name of its home.
+    is_home_taken: bool,
 }
 
 impl Connection {
@@ -59,20 +61,21 @@ impl Connection {
             return step();
         }
         self.undoing("orion_time_to_live", || {
-            self.step_and_follow(definitions, dropped, step)
+            self.step_and_follow(definitions, sql, dropped, step)
         })
     }
 
     fn step_and_follow<T>(
         &self,
         definitions: Vec<Definition>,
+        sql: &str,
         dropped: Option<&str>,
         step: impl FnOnce() -> Stepped<T>,
     ) -> std::result::Result<Stepped<T>, Undo> {
         let now_ms = self.options.clock.likeliest_ms().cast_signed();
         let watched = self.internally(|sqlite| {
             sqlite.execute_batch("SAVEPOINT orion_time_to_live")?;
-            let watch = |definition| Watched::of(sqlite, definition, dropped, now_ms).transpose();
+            let watch = |definition| Watched::of(sqlite, definition, sql, dropped, now_ms).transpose();
             self.counters.hiding(sqlite, || {
                 definitions
                     .into_iter()
@@ -101,6 +104,7 @@ impl Watched {
     fn of(
         sqlite: &rusqlite::Connection,
         definition: Definition,
+        sql: &str,
         dropped: Option<&str>,
         now_ms: i64,
     ) -> Result<Option<Watched>> {
@@ -108,20 +112,32 @@ impl Watched {
             if definition.is_waiting() {
                 definition.until_ms.is_none_or(|until_ms| now_ms < until_ms)
             } else {
-                place.has(&definition.column)
+                !place.is_temporary() && place.has(&definition.column)
             }
         };
         let Some(place) = Place::named(sqlite, &definition.table)?.filter(is_in_force) else {
             return definition.end(sqlite).map(|()| None);
         };
-        let heirs = match dropped.filter(|dropped| dropped.eq_ignore_ascii_case(&place.table)) {
-            Some(dropped) => table_copy::heirs(sqlite, dropped, &definition.column)?,
-            None => Vec::new(),
+        let home = definition.home.as_deref();
+        let left_home = home.filter(|_| !definition.is_waiting());
+        let is_home_taken = match left_home {
+            Some(home) => Place::named(sqlite, home)?.is_some(),
+            None => false,
+        };
+        // `dropped` names only tables of the main schema.
+        let may_be_dropped = dropped.is_some_and(|dropped| dropped.eq_ignore_ascii_case(&place.table))
+            || (place.is_temporary() && begins_with(sql, "DROP"));
+        let may_return_home = left_home.is_some() && !is_home_taken && may_rename(sql);
+        let heirs = if may_be_dropped || may_return_home {
+            table_copy::heirs(sqlite, &place.table, &definition.column, home)?
+        } else {
+            Vec::new()
         };
         Ok(Some(Watched {
             definition,
             place,
             heirs,
+            is_home_taken,
         }))
     }
 
@@ -135,10 +151,33 @@ impl Watched {
         };
         let is_renamed = after.table != self.place.table;
         if is_renamed && definition.is_waiting() && definition.is_home(&after.table) {
-            return definition.resume_on(sqlite, &after.table, column);
+            return definition.resume_on(sqlite, &after, &Successor::Certain(column.to_owned()));
         }
         if is_renamed || column != definition.column {
-            definition.rename(sqlite, &after.table, column)?;
+            return definition.rename(sqlite, &after.table, column);
+        }
+        self.follow_home(sqlite)
+    }
+
+    /// Follows a statement that gives the name of the home to another table, or takes it from one.
+    fn follow_home(&self, sqlite: &rusqlite::Connection) -> Result<()> {
+        let definition = &self.definition;
+        let Some(home) = definition.home.as_ref().filter(|_| !definition.is_waiting()) else {
+            return Ok(());
+        };
+        let Some(home) = Place::named(sqlite, home)? else {
+            // The name has been another table's, so the next table that gets it continues that one.
+            return if self.is_home_taken {
+                definition.forget_home(sqlite)
+            } else {
+                Ok(())
+            };
+        };
+        for heir in &self.heirs {
+            let is_renamed = Place::named(sqlite, &heir.table)?.is_none();
+            if is_renamed {
+                return definition.resume_on(sqlite, &home, &heir.column);
+            }
         }
         Ok(())
     }
@@ -149,16 +188,22 @@ impl Watched {
         if let Some(heir) = self.heirs.iter().find(|heir| definition.is_home(&heir.table))
             && let Some(home) = Place::named(sqlite, &heir.table)?
         {
-            return definition.resume_on(sqlite, &home.table, home.spelling_of(&heir.column));
+            return definition.resume_on(sqlite, &home, &heir.column);
         }
         for heir in self.heirs.iter().filter(|_| !definition.is_waiting()) {
             let until_ms = (!heir.is_staging).then_some(now_ms + WAIT_MS);
-            let is_same = heir.column.eq_ignore_ascii_case(&definition.column);
-            let column = if is_same { &definition.column } else { &heir.column };
-            definition.wait_on(sqlite, &heir.table, column, until_ms)?;
+            definition.wait_on(sqlite, &heir.table, &heir.column, until_ms)?;
         }
         definition.end(sqlite)
     }
+}
+
+fn begins_with(sql: &str, keyword: &str) -> bool {
+    tokens::of_statement(sql).take(1).any(|word| word.is(keyword))
+}
+
+fn may_rename(sql: &str) -> bool {
+    begins_with(sql, "ALTER") && tokens::of_statement(sql).any(|word| word.is("RENAME"))
 }
 
 /// Whether a statement creates, alters or drops a table. TABLE is a reserved word, so it is no name.

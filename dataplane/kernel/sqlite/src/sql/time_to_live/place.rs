@@ -3,8 +3,12 @@
 use rusqlite::types::ToSql;
 use rusqlite::{Connection, OptionalExtension, Result};
 
-/// A table of the main schema, and the names of its columns.
+/// Begins the name of a temporary table, which a definition can only wait on.
+const TEMPORARY: &str = "temp.";
+
+/// A table, and the names of its columns.
 pub(super) struct Place {
+    schema: &'static str,
     /// Its rowid in `sqlite_schema`, which no ALTER TABLE changes.
     entry: i64,
     pub(super) table: String,
@@ -13,31 +17,50 @@ pub(super) struct Place {
 
 impl Place {
     pub(super) fn named(sqlite: &Connection, table: &str) -> Result<Option<Place>> {
-        Place::find(sqlite, "name = ? COLLATE NOCASE", &table)
+        let by_name = "name = ? COLLATE NOCASE";
+        let in_main = Place::find(sqlite, "main", by_name, &table)?;
+        match table.strip_prefix(TEMPORARY) {
+            Some(name) if in_main.is_none() => Place::find(sqlite, "temp", by_name, &name),
+            _ => Ok(in_main),
+        }
     }
 
     /// The same table after one statement, or `None` if that has dropped it.
     pub(super) fn reread(&self, sqlite: &Connection) -> Result<Option<Place>> {
-        Place::find(sqlite, "rowid = ?", &self.entry)
+        Place::find(sqlite, self.schema, "rowid = ?", &self.entry)
     }
 
-    fn find(sqlite: &Connection, condition: &str, argument: &dyn ToSql) -> Result<Option<Place>> {
+    fn find(
+        sqlite: &Connection,
+        schema: &'static str,
+        condition: &str,
+        argument: &dyn ToSql,
+    ) -> Result<Option<Place>> {
         let query =
-            format!("SELECT rowid, name FROM main.sqlite_schema WHERE type = 'table' AND {condition}");
+            format!("SELECT rowid, name FROM {schema}.sqlite_schema WHERE type = 'table' AND {condition}");
         let found = sqlite.query_row(&query, [argument], |row| <(i64, String)>::try_from(row));
         let Some((entry, table)) = found.optional()? else {
             return Ok(None);
         };
         let mut columns = Vec::new();
-        sqlite.pragma(Some("main"), "table_xinfo", &table, |row| {
+        sqlite.pragma(Some(schema), "table_xinfo", &table, |row| {
             columns.push(row.get("name")?);
             Ok(())
         })?;
-        Ok(Some(Place {
+        let mut place = Place {
+            schema,
             entry,
             table,
             columns,
-        }))
+        };
+        if place.is_temporary() {
+            place.table.insert_str(0, TEMPORARY);
+        }
+        Ok(Some(place))
+    }
+
+    pub(super) fn is_temporary(&self) -> bool {
+        self.schema == "temp"
     }
 
     pub(super) fn has(&self, column: &str) -> bool {
