@@ -20,11 +20,12 @@ use std::collections::HashSet;
 /// What a later table says about a DROP of the parent, from the weakest to the strongest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::sql) enum Evidence {
-    /// It is named and shaped as the parent's replacement, and cannot take over the children.
+    /// It is named as the parent's replacement, and cannot take over the children.
     Unfit,
-    /// It can take them over, and has the parent's values, its name or a staging name. It may be a backup.
+    /// It can take them over, and has the parent's values, its name or a staging name. Or it has its name and
+    /// most of its columns. It may be a backup.
     Copy,
-    /// It has the values and a staging name, and has a primary key if the parent has one.
+    /// It can take them over, has the values and a staging name, and has a primary key if the parent has one.
     Replacement,
 }
 
@@ -137,9 +138,12 @@ impl Parent<'_> {
         let is_namesake = staging::is_namesake(&candidate.name, &self.table.name);
         let has_most_columns = columns.has_most(&self.columns.all);
         if !self.can_be_taken_over(sqlite, candidate, &columns)? {
+            if is_namesake && is_staging && candidate.is_main() {
+                return Ok(Some(Evidence::Unfit));
+            }
+            // Its rows may be copied back, and then no RENAME would show that the DROP has cost children.
             let is_lookalike = has_most_columns && !self.family.contains(candidate.name.as_str());
-            let is_unfit = is_namesake && (is_staging || is_lookalike);
-            return Ok(is_unfit.then_some(Evidence::Unfit));
+            return Ok((is_namesake && (is_staging || is_lookalike)).then_some(Evidence::Copy));
         }
         let original = Compared {
             table: self.table,

@@ -272,14 +272,30 @@ fn a_rebuild_that_converts_or_drops_the_telling_columns_keeps_the_children_or_is
 }
 
 #[test]
-fn a_lone_drop_is_refused_if_a_namesake_has_some_of_the_rows() {
-    let (_memory, mut connection) = writer();
-    let copy = "CREATE TABLE author_v2 AS SELECT * FROM author WHERE id = 1";
-    script(&mut connection, &format!("{}; {copy}", library("CASCADE")));
-    assert_eq!(
-        error(&mut connection, "DROP TABLE author").kind(),
-        Kind::Constraint
-    );
+fn a_rebuild_that_copies_back_commits_only_with_all_referenced_rows() {
+    for name in ["author_backup", "temp.author_backup", "temp.__temp__author"] {
+        for (condition, commits) in [("true", true), ("id = 1", false)] {
+            let (_memory, mut connection) = writer();
+            let copy =
+                format!("CREATE TABLE {name} AS SELECT id, age, is_active FROM author WHERE {condition}");
+            script(&mut connection, &format!("{}; {copy}", library("CASCADE")));
+            assert_eq!(
+                error(&mut connection, "DROP TABLE author").kind(),
+                Kind::Constraint,
+                "{copy}"
+            );
+            let rebuild = format!(
+                "BEGIN; DROP TABLE author; CREATE TABLE author (id INTEGER PRIMARY KEY, age, is_active);
+                 INSERT INTO author SELECT * FROM {name}; DROP TABLE {name}; COMMIT"
+            );
+            assert_eq!(
+                connection.sequence(&rebuild, &mut budget()).is_ok(),
+                commits,
+                "{copy}"
+            );
+            assert_eq!(shown(&mut connection, BOOKS), "'2 2'", "{copy}");
+        }
+    }
 }
 
 #[test]
