@@ -12,7 +12,8 @@
 //! A rebuild drops the table too. If the table has [heirs](table_copy::heirs) then, each gets a definition that
 //! *waits*, and deletes nothing. That acts again once its rows are back under the table's name: because the heir
 //! is renamed, or because it is dropped and the table of that name is its own heir. A table that was renamed
-//! out of the way passes its definition back in the same manner, and also when an heir is renamed to its old name.
+//! out of the way passes its definition back in the same manner, and also when an heir is renamed to its
+//! old name.
 //!
 //! INVARIANT: a time to live never deletes rows of a table that only has the name of its own. Tested by
 //! `a_later_table_or_column_of_the_same_name_gets_no_time_to_live`.
