@@ -92,6 +92,7 @@ CREATE TABLE account (id TEXT PRIMARY KEY, balance INTEGER);
 CREATE TABLE payment (id TEXT PRIMARY KEY, amount INTEGER, account REFERENCES account ON DELETE CASCADE ON UPDATE CASCADE);
 CREATE TRIGGER book AFTER INSERT ON payment BEGIN UPDATE account SET balance = balance + new.amount; END;
 CREATE TABLE note (text);
+CREATE TRIGGER bonus AFTER INSERT ON account WHEN new.balance = 7 BEGIN UPDATE account SET balance = 8 WHERE id = new.id; END;
 INSERT INTO account VALUES ('a', 0); INSERT INTO payment VALUES ('p', 5, 'a'); INSERT INTO note VALUES ('one'), ('two')
 """
 
@@ -99,11 +100,12 @@ INSERT INTO account VALUES ('a', 0); INSERT INTO payment VALUES ('p', 5, 'a'); I
 @pytest.mark.parametrize(
     ("statements", "refusal"),
     [
-        (["INSERT INTO payment VALUES ('q', 10, 'a')"], None),
+        (["INSERT INTO payment VALUES ('q', 10, 'a')"], "trigger book"),
+        (["INSERT INTO account VALUES ('b', 7)"], None),
         (["INSERT OR REPLACE INTO account VALUES ('a', 1)"], None),
         (["PRAGMA foreign_keys = ON", "UPDATE account SET id = 'b'"], None),
         (["PRAGMA foreign_keys = ON", "DELETE FROM account"], None),
-        (["INSERT INTO note VALUES ('three')", "DELETE FROM account"], "FOREIGN KEY"),
+        (["INSERT INTO note VALUES ('three')", "UPDATE account SET id = 'b'"], "rows of payment have no parent"),
         (["UPDATE account SET balance = 1", "DELETE FROM note WHERE text = 'two'"], "primary key"),
     ],
 )
@@ -121,3 +123,12 @@ def test_a_push_gives_the_server_the_rows_of_the_client_or_none(db, tmp_path, st
         client.push()
         expected = [rows(client, query) for query in queries]
     assert [db.rows(query) for query in queries] == expected
+
+
+def test_a_push_cascades_for_a_client_whose_foreign_keys_are_off(db, tmp_path):
+    db.script(SHOP)
+    client = turso.sync.connect(str(tmp_path / "local.db"), db.url)
+    write(client, "DELETE FROM account")
+    client.push()
+    client.pull()
+    assert db.rows("SELECT * FROM payment") == rows(client, "SELECT * FROM payment") == []

@@ -68,7 +68,7 @@ pub struct Connection {
     /// The open transaction has changed the statistics of the query planner.
     pub(super) has_analyzed: Cell<bool>,
     pub(super) rebuild: Rebuild,
-    pub(super) push: Cell<Push>,
+    pub(super) push: Push,
     /// The new virtual table whose shadow tables may be written; see `shadow_tables`.
     pub(super) restored_table: RefCell<Option<String>>,
     /// A statement that writes has succeeded in the open transaction.
@@ -146,7 +146,7 @@ impl Connection {
             savepoints: RefCell::default(),
             has_analyzed: Cell::new(false),
             rebuild: Rebuild::default(),
-            push: Cell::default(),
+            push: Push::default(),
             restored_table: RefCell::default(),
             has_written: Cell::new(false),
             is_to_write: Cell::new(false),
@@ -261,8 +261,8 @@ impl Connection {
         budget: &mut Budget,
     ) -> Result<StatementResult, Error> {
         self.enter(|connection| {
-            let run = || connection.execute_once(sql, args, wanted, budget, began);
-            let result = connection.following_push(sql, run);
+            let run = |budget: &mut Budget| connection.execute_once(sql, args, wanted, budget, began);
+            let result = connection.following_push(sql, args, budget, run);
             if result.is_ok() && is_begin_read_only(sql) {
                 connection.link.set_read_only(true);
             }
@@ -270,7 +270,7 @@ impl Connection {
         })
     }
 
-    fn execute_once(
+    pub(super) fn execute_once(
         &self,
         sql: &str,
         args: &Args,
