@@ -317,7 +317,7 @@ async fn await_end(mut request: Request, wait: Duration) -> Reply {
         let saga =
             saga.ok_or_else(|| Error::new(Code::NotFound, format!("there is no saga {:?}", request.name)))?;
         let Some(left) = wait.checked_sub(began.elapsed()).filter(|_| saga.is_unfinished()) else {
-            return json(&saga.describe(home.id()));
+            return json(&saga.describe(home.first_id()));
         };
         let _ = tokio::time::timeout(left, changed).await;
         tokio::time::sleep(Duration::from_millis(10)).await;
