@@ -163,6 +163,16 @@ impl NodeAdmin {
         }
     }
 
+    /// The same for a request that may mean an earlier database of the name. A tombstone on this node is
+    /// found wherever the name has gone since.
+    async fn find_namesake(&self, name: &DatabaseName, id: Option<DatabaseId>) -> Result<(), Error> {
+        let is_its_tombstone = |info: &DatabaseInfo| Some(info.id) == id && info.dropped_at_ms.is_some();
+        if self.find(name, is_its_tombstone).is_some() {
+            return Ok(());
+        }
+        self.find_in_all_groups(name).await
+    }
+
     /// Names the present owner of a database that has moved away, if it has moved on since.
     async fn follow_owner_chain(&self, info: &mut DatabaseInfo) {
         let owner = tokio::time::timeout(OWNER_LOOKUP, self.node.home.chains.current(info.id)).await;
@@ -660,7 +670,7 @@ impl Admin for NodeAdmin {
 
     async fn erase_database(&self, name: DatabaseName, id: DatabaseId) -> Result<Erasure, Error> {
         let turn = self.name_locks.begin(&name).await;
-        self.find_in_all_groups(&name).await?;
+        self.find_namesake(&name, Some(id)).await?;
         let missing = || self.error_in_its_group(&name, Some(id), LifecycleError::NotFound(name.to_string()));
         let found = self.find(&name, |info| info.id == id && info.moved_at_ms.is_none());
         let hosted = found

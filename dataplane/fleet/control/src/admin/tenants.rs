@@ -128,7 +128,7 @@ impl NodeAdmin {
         name: &DatabaseName,
         id: Option<DatabaseId>,
     ) -> Result<(Arc<Hosted>, DatabaseInfo), Error> {
-        self.find_in_all_groups(name).await?;
+        self.find_namesake(name, id).await?;
         let find = || match self.find(name, |info| id.is_none_or(|id| id == info.id)) {
             Some(info) if info.is_fenced || info.moved_at_ms.is_some() => Err(Error::moving()),
             Some(info) => Ok((self.led(&info)?, info)),
