@@ -71,8 +71,8 @@ async fn find(client: &Client, name: &DatabaseName) -> anyhow::Result<Database> 
     }
 }
 
-/// A repeated erasure must not reach a later database of the same name.
-async fn check_is_the_only_one(client: &Client, name: &DatabaseName) -> anyhow::Result<()> {
+/// The databases that have or had a name, oldest first.
+pub(super) async fn namesakes(client: &Client, name: &DatabaseName) -> anyhow::Result<Vec<Database>> {
     let query = ListDatabases {
         include_deleted: true,
         prefix: Some(name.to_string()),
@@ -82,6 +82,12 @@ async fn check_is_the_only_one(client: &Client, name: &DatabaseName) -> anyhow::
     all.retain(|it| it.name == *name);
     all.sort_by_key(|it| (it.created_at_ms, it.id, std::cmp::Reverse(it.epoch)));
     all.dedup_by_key(|it| it.id);
+    Ok(all)
+}
+
+/// A repeated erasure must not reach a later database of the same name.
+async fn check_is_the_only_one(client: &Client, name: &DatabaseName) -> anyhow::Result<()> {
+    let all = namesakes(client, name).await?;
     let line = |it: &Database| {
         let state = match (it.purged_at_ms, it.deleted_at_ms) {
             (Some(_), _) => "purged",

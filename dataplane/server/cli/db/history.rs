@@ -1,5 +1,6 @@
 //! `orion db restore`, `branch`, `reset`, `detach`, `undrop`, `verify` and `rebuild`.
 
+use super::drop::namesakes;
 use super::limits::LimitOptions;
 use super::moves::patiently;
 use super::tables::fields;
@@ -92,6 +93,9 @@ pub(super) enum Command {
     Undrop {
         /// The name that the database had.
         name: DatabaseName,
+        /// Its id, from `orion db list --include-deleted` [default: the last one that was dropped].
+        #[arg(long)]
+        id: Option<DatabaseId>,
         /// The name to give it, if its own is taken.
         #[arg(long = "as", value_name = "NAME")]
         new: Option<DatabaseName>,
@@ -245,12 +249,18 @@ pub(super) async fn ask(
             placement,
             schema_only: _,
         } => (RestoreSource::Name(name.clone()), new, *at, placement),
-        Command::Undrop { name, new, placement } => (
-            RestoreSource::Dropped(name.clone()),
-            new.as_ref().unwrap_or(name),
-            None,
+        Command::Undrop {
+            name,
+            id,
+            new,
             placement,
-        ),
+        } => {
+            let source = match id {
+                Some(id) => tombstone(client, name, *id).await?,
+                None => RestoreSource::Dropped(name.clone()),
+            };
+            (source, new.as_ref().unwrap_or(name), None, placement)
+        }
         Command::Verify { name } => return verify(client, name, format, out).await,
         Command::Rebuild { name } => {
             let id = OperationId::new_v4();
@@ -295,6 +305,11 @@ pub(super) async fn ask(
             (Some(Code::DatabaseExists), Command::Undrop { .. }) => {
                 bail!("{error}\nhelp: give the dropped database another name with --as")
             }
+            (Some(Code::DatabaseNotFound), Command::Undrop { .. }) => {
+                bail!(
+                    "{error}\nhelp: `orion db list --include-deleted` lists the dropped databases; choose one with --id"
+                )
+            }
             (Some(Code::DatabaseNotFound), _) => {
                 bail!(
                     "{error}\nhelp: `orion db list --include-deleted` lists the databases that this server knows"
@@ -305,7 +320,7 @@ pub(super) async fn ask(
     };
     if job.version.is_none() {
         eprintln!("Database \"{new}\" exists already, from an earlier request with the same key.");
-    } else if matches!(&request.source, RestoreSource::Dropped(name) if name == new) {
+    } else if matches!(command, Command::Undrop { name, .. } if name == new) {
         eprintln!("Database \"{new}\" is back.");
     } else if job.total_bytes == 0 {
         eprintln!("The source was empty in that state, so database \"{new}\" is empty.");
@@ -320,6 +335,18 @@ pub(super) async fn ask(
         eprintln!("Database \"{new}\" {what} of version {version} of its source.");
     }
     format.print(&patiently(|| client.get_database(new)).await?, fields, out)
+}
+
+/// Selects a dropped database by its id. A server would copy any database with that id.
+async fn tombstone(client: &Client, name: &DatabaseName, id: DatabaseId) -> anyhow::Result<RestoreSource> {
+    let is_meant = |database: &Database| database.id == id && database.deleted_at_ms.is_some();
+    if !namesakes(client, name).await?.iter().any(is_meant) {
+        bail!(
+            "no dropped database \"{name}\" has the id {id}\n\
+             help: `orion db list --include-deleted` lists the dropped databases"
+        );
+    }
+    Ok(RestoreSource::Id(id))
 }
 
 /// Restores a database or a table in place, or resets a branch.

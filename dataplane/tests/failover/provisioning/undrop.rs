@@ -258,6 +258,69 @@ async fn an_undrop_restores_exactly_the_tokens_that_were_valid() {
     assert_eq!([open(&valid).await, open(&both().await).await], [2, 2]);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn an_id_selects_the_database_to_undrop_and_each_life_has_one_successor() {
+    let root = Root::new().await;
+    let site = Keys::new().site(&root, "a", "").await;
+    let create_and_drop = async |rows| {
+        site.create("app", rows).await;
+        site.admin()
+            .drop_database(&name("app"))
+            .await
+            .expect("dropped")
+            .id
+    };
+    let first = create_and_drop(1).await;
+    create_and_drop(5).await;
+    site.db(&format!("undrop app --id {first}"))
+        .await
+        .expect("undropped");
+    site.owns("app", 1).await;
+    let second = site.database("app").await.id;
+    let refusal = site.db(&format!("undrop app --id {second} --as copy")).await;
+    assert!(refusal.expect_err("it is live").contains("no dropped database"));
+
+    // A saga that has not ended belongs to the database that runs it.
+    let failing = json!({"sql": "DELETE FROM t WHERE id < 0", "must_change": 1});
+    let saga = json!({"steps": [
+        {"database": "app", "statements": ["SELECT 1"], "compensation": [failing]},
+        {"database": "app", "statements": [failing]},
+    ]});
+    let api = Api::at(site.url(), Some(site.token()));
+    let state = api.ok("PUT /app/sagas/stuck", saga).await["state"].take();
+    assert!(state == "running" || state == "compensating", "{state}");
+
+    site.db("drop app").await.expect("dropped");
+    let refusal = site.db(&format!("undrop app --id {first}")).await;
+    assert!(
+        refusal
+            .expect_err("it has a later life")
+            .contains(&second.to_string())
+    );
+    site.db("undrop app").await.expect("undropped");
+    site.owns("app", 2).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_earlier_life_is_billed_once_and_can_be_erased_after_a_move() {
+    let root = Root::new().await;
+    let (a, b) = Keys::new().fleet_with(&root, "").await;
+    a.db("create app --group a").await.expect("created");
+    a.sql("app", "CREATE TABLE t (n)").await.expect("a table");
+    let first = a.database("app").await.id;
+    drop_and_undrop(&a, "app").await;
+    a.db("move app --target-group b").await.expect("moved");
+
+    let sums = b.db("usage --all -o json").await.expect("the usage");
+    assert_eq!(sums.matches("\"app\"").count(), 1, "{sums}");
+    b.db(&format!("drop app --erase --id {first}"))
+        .await
+        .expect("erased");
+    b.sql("app", "INSERT INTO t VALUES (1)")
+        .await
+        .expect("it is intact");
+}
+
 /// Applies the Database `app` in the site's group, and returns the id of its database.
 async fn apply(site: &Site, mut spec: Json) -> DatabaseId {
     spec["groupRef"] = json!({"name": site.group});

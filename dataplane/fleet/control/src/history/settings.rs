@@ -9,10 +9,10 @@
 //! INVARIANT: each has its source's durability, unless the request names another. Tested by
 //! `a_database_that_is_made_from_another_keeps_its_durability`.
 
-use super::Histories;
 use super::original::Original;
 use super::restore::Purpose;
 use super::source::Source;
+use super::{Histories, unavailable};
 use crate::admin::error;
 use crate::limits;
 use orion_api::admin::{
@@ -53,6 +53,9 @@ impl Histories {
         let durability = own_durability(hosted, request, source, needed).await?;
         let original = original.as_ref();
         let continued = original.filter(|original| is_continued_by(original, request));
+        if continued.is_some() {
+            self.check_is_last_life(source, request).await?;
+        }
         let is_by_tombstone = matches!(request.source, RestoreSource::Dropped(_));
         let undropped = continued.or(original.filter(|_| is_by_tombstone));
         if undropped.is_some_and(|original| original.format_level >= UNDROP_FORMAT) {
@@ -97,6 +100,28 @@ impl Histories {
             token_keys: with_keys.and_then(|original| original.token_keys.clone()),
             revival: continued.and_then(|original| original.revival.clone()),
         })
+    }
+
+    /// Refuses to continue a dropped database a second time. That would bring back the tokens that its later
+    /// life has revoked, and count its usage twice.
+    async fn check_is_last_life(&self, source: &Source, request: &StartRestore) -> Result<(), Error> {
+        let name = &request.database.name;
+        let namesakes = self.node.named(name.as_str());
+        let later = namesakes
+            .iter()
+            .filter(|info| info.former_ids.contains(&source.id));
+        let last = match later.max_by_key(|info| info.former_ids.len()) {
+            Some(info) => info.id,
+            None => self.node.last_id(source.id).await.map_err(unavailable)?,
+        };
+        if last == source.id {
+            return Ok(());
+        }
+        let message = format!(
+            "that database \"{name}\" was undropped before, and then had the id {last}; undrop that one, or give \
+             this earlier state another name"
+        );
+        Err(Error::new(Code::InvalidRequest, message))
     }
 }
 

@@ -368,9 +368,14 @@ async fn copy(
     time_ms: Option<u64>,
 ) -> Database {
     let place = world.pick_place(|it| it.server == database.place.server);
-    let name = match world.model.is_free(&database.name) {
-        true => database.name.clone(),
-        false => world.model.free_name(),
+    let is_continued = (world.model.databases.iter()).any(|later| later.former_ids.contains(&database.id));
+    let name = if is_continued {
+        // Only the last life of a database can have its name back.
+        crate::site::name(&format!("earlier{}", world.model.databases.len()))
+    } else if world.model.is_free(&database.name) {
+        database.name.clone()
+    } else {
+        world.model.free_name()
     };
     let request = StartRestore {
         database: creation(name.clone(), &place),
