@@ -86,7 +86,7 @@ async fn restored_rows(
     database: &Database,
     time_ms: Option<u64>,
 ) -> Result<Vec<i64>, String> {
-    let server = world.server_of(database);
+    let admin = world.server_of(database).site.admin();
     let key = OperationId::new_v4();
     // The request names no group, so a fleet must find the source by itself.
     let request = StartRestore {
@@ -102,21 +102,21 @@ async fn restored_rows(
         schema_only: false,
         durability: None,
     };
-    let restored = run_restore(&server.site.admin(), &request).await;
+    let restored = run_restore(&admin, &request).await;
     restored.map_err(|error| error.message)?;
 
     let copy = &request.database.name;
+    let created = admin.get_database(copy).await.expect("the copy");
+    let place = world.pick_place(|place| place.group == created.group);
+    let server = &world.servers[place.server];
     let tables = "SELECT count(*) FROM sqlite_schema WHERE name = 'ledger'";
     let rows = match server.value(copy, tables).await {
         Value::Integer(0) => Vec::new(),
         _ => server.rows(copy).await,
     };
-    let created = server.client.get_database(copy).await.expect("the copy");
     let erased = server.client.erase_database(copy, created.id).await;
     erased.expect("the copy is erased");
-    let created = world
-        .model
-        .add(created, database.place.clone(), Ledger::default());
+    let created = world.model.add(created, place, Ledger::default());
     world.model.get_mut(created.id).state = State::Purged;
     Ok(rows)
 }
