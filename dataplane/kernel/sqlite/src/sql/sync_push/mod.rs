@@ -135,7 +135,7 @@ impl Connection {
         for early in again {
             self.run_for_push(&early.sql, &early.args, budget)?;
         }
-        pending.orphans.after(&change, actions);
+        pending.orphans.after(actions);
         pending.triggers.after(change, result.affected_row_count);
         Ok(result)
     }

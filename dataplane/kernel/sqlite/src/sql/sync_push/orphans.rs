@@ -32,8 +32,6 @@ pub(super) struct Orphans {
     by_parent: BTreeMap<String, Vec<Reference>>,
     actions: Vec<Action>,
     bytes: u64,
-    /// The table of the previous change, if that was a DELETE, and the number of actions before it.
-    last_delete: Option<(String, usize)>,
 }
 
 /// A foreign key with an action, as parts of statements.
@@ -80,18 +78,7 @@ impl Orphans {
     }
 
     /// Keeps the actions of a change that has run.
-    pub(super) fn after(&mut self, change: &Change, actions: Vec<Action>) {
-        // A new value for an INTEGER PRIMARY KEY arrives as a DELETE and an INSERT, and must cost no children.
-        if let Some((table, count)) = self.last_delete.take()
-            && table == change.table
-            && change.verb == Verb::Insert
-            && matches!(change.key[..], [Value::Integer(_)])
-        {
-            self.actions.truncate(count);
-        }
-        if change.verb == Verb::Delete {
-            self.last_delete = Some((change.table.clone(), self.actions.len()));
-        }
+    pub(super) fn after(&mut self, actions: Vec<Action>) {
         self.bytes += actions
             .iter()
             .map(|action| row_bytes(&action.parent_key))

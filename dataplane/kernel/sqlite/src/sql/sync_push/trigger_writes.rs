@@ -32,6 +32,8 @@ pub(super) struct TriggerWrites {
     by_table: BTreeMap<String, Arc<[Trigger]>>,
     /// The push has a change that these triggers could have made.
     seen: BTreeSet<String>,
+    /// The triggers that the push has fired, and whether the last change that did could also be their own.
+    fired: BTreeMap<String, bool>,
     /// These triggers would have written here.
     due: BTreeSet<String>,
     /// The latest changes of one table, which the trigger of its next INSERT may have made.
@@ -89,8 +91,7 @@ impl TriggerWrites {
                 )));
             }
         }
-        let makers = triggers.iter().filter(|trigger| trigger.may_have_made(change));
-        self.seen.extend(makers.map(|trigger| trigger.name.clone()));
+        self.note_traces(&triggers, event, change);
         for trigger in &fired {
             if self.seen.contains(&trigger.name) || self.due.contains(&trigger.name) {
                 continue;
@@ -154,6 +155,23 @@ impl TriggerWrites {
                 "the client sent two values for {table}.{column} in the row with the key {key:?}, and a trigger \
                  makes their order unclear. Set that column again in the client, and push again"
             ))),
+        }
+    }
+
+    /// A change that fires a trigger can look like the trigger's own, as when that corrects the same column.
+    /// It is a trace of the trigger only together with a second change that fires it.
+    fn note_traces(&mut self, triggers: &[Trigger], event: Verb, change: &Change) {
+        for trigger in triggers {
+            let may_be_own = trigger.may_have_made(change);
+            let is_trace = if trigger.is_fired_by(event, change) {
+                let earlier = self.fired.insert(trigger.name.clone(), may_be_own);
+                earlier.is_some_and(|was_own| was_own || may_be_own)
+            } else {
+                may_be_own
+            };
+            if is_trace {
+                self.seen.insert(trigger.name.clone());
+            }
         }
     }
 

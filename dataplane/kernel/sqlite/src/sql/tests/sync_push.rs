@@ -3,6 +3,7 @@
 use super::fixture::{budget, integer, run, script, shown, text, writer};
 use crate::sql::dialect::tokens;
 use crate::sql::{Args, Connection, Value};
+use std::time::{Duration, Instant};
 
 const SCHEMA: &str = "
     CREATE TABLE account (id TEXT PRIMARY KEY, balance INTEGER, mail UNIQUE);
@@ -60,6 +61,13 @@ fn push(connection: &mut Connection, changes: &[&str]) -> Option<String> {
     }
     let errors = Vec::from_iter(changes.iter().chain(&["COMMIT"]).filter_map(|sql| {
         let (sql, args) = with_arguments(sql);
+        // As on a server, a statement starts inline and may ask for a blocking thread.
+        connection.set_inline(Some(Instant::now() + Duration::from_secs(60)));
+        let error = connection.execute(&sql, &args, true, &mut budget()).err();
+        connection.set_inline(None);
+        if !connection.take_needs_blocking() {
+            return error;
+        }
         connection.execute(&sql, &args, true, &mut budget()).err()
     }));
     assert!(connection.is_autocommit() && !connection.has_lost_transaction());
@@ -145,6 +153,7 @@ const SLUG: &str =
 const PURGE: &str =
     "CREATE TRIGGER purge AFTER INSERT ON t WHEN new.v = 0 BEGIN DELETE FROM t WHERE id = new.id; END;";
 const COUNT: &str = "CREATE TRIGGER count AFTER UPDATE OF v ON t BEGIN UPDATE t SET x = ifnull(x, 0) + 1 WHERE id = new.id; END;";
+const CLAMP: &str = "CREATE TRIGGER clamp AFTER UPDATE ON t WHEN new.v > 1 BEGIN UPDATE t SET v = 0; END;";
 const AUDIT: &str = "CREATE TABLE log (id); CREATE TRIGGER audit AFTER UPDATE OF v ON t BEGIN
     INSERT OR IGNORE INTO log VALUES (new.id); END;";
 const ALL_ROWS: &str = "SELECT group_concat(concat_ws('-', id, v, x), ' ' ORDER BY id) FROM t";
@@ -175,6 +184,11 @@ fn what_a_trigger_wrote_to_its_own_table_arrives_once() {
             &[CHANGE_A, r#"UPDATE "t" SET "x" = 1 WHERE "id" IS 'a'"#],
             "'a-2-1'",
         ),
+        (
+            CLAMP,
+            &[CHANGE_A, r#"UPDATE "t" SET "v" = 0 WHERE "id" IS 'a'"#],
+            "'a-0'",
+        ),
         (AUDIT, &[SET_A, insert_b], "'a-1-abc b-ABC'"),
     ] {
         let (_memory, mut connection) = writer();
@@ -194,6 +208,7 @@ fn a_push_is_refused_if_the_write_of_a_trigger_could_be_wrong() {
         (AUDIT, &[CHANGE_A][..], "audit on t writes rows of log"),
         (AUDIT, &[insert_a], "Drop the trigger"),
         (SLUG, &[insert_b], "has not run the trigger slug"),
+        (CLAMP, &[CHANGE_A], "has not run the trigger clamp"),
         (COUNT, &[CHANGE_A], "has not run the trigger count"),
         (both, &[SET_B, insert_zero], "has not run the trigger purge"),
         (SLUG, &[SET_A, insert_a], "two values for t.x"),
@@ -218,7 +233,7 @@ fn the_children_of_a_deleted_parent_get_its_action_at_the_commit() {
     let state = format!("SELECT ({ALL_ROWS}), count(*) FROM step");
     let delete = r#"DELETE FROM "list" WHERE "id" IS 1"#;
     let replace = &*insert("list", "1, 'new', NULL");
-    let renumber = &*insert("list", "7, NULL, NULL");
+    let other = &*insert("list", "7, NULL, NULL");
     let stray = &*insert("t", "'c', 9, NULL");
     for (action, changes, after) in [
         ("CASCADE", &[delete][..], Some("'b-2'|1")),
@@ -227,7 +242,7 @@ fn the_children_of_a_deleted_parent_get_its_action_at_the_commit() {
         ("SET DEFAULT", &[delete], Some("'a-2 b-2'|2")),
         ("CASCADE", &[delete, replace], Some("'a-1 b-2'|2")),
         ("CASCADE", &[delete, SET_A, replace], Some("'a-1-abc b-2'|2")),
-        ("CASCADE", &[delete, renumber], None),
+        ("CASCADE", &[delete, other], Some("'b-2'|1")),
         ("CASCADE", &[delete, stray], None),
         ("RESTRICT", &[delete], None),
     ] {
