@@ -37,21 +37,8 @@ pub async fn bring_back(world: &mut World) {
     take_over(world, lost).await;
 
     world.note(format_args!("bring server {lost} back"));
-    let further = Vec::from_iter((1..world.servers[lost].groups.len()).map(|_| world.new_group_name()));
-    let server = &mut world.servers[lost];
-    server.groups.truncate(1);
-    server.lost = CancellationToken::new();
-    server.recover().await;
-    for group in further {
-        server.create_group(&group).await;
-        server.groups.push(group);
-    }
-    world.await_fleet().await;
-    let home = Place {
-        server: lost,
-        group: world.servers[lost].groups[0].clone(),
-    };
-    create_in(world, home).await;
+    start_again(world, lost).await;
+    create_in(world, place).await;
     pass_days(world).await;
 }
 
@@ -146,7 +133,7 @@ async fn create_flushed(world: &mut World, place: Place) -> Database {
 
 /// Runs `orion recover` for each group of a destroyed server, starts that, and returns the reports.
 async fn recover_groups(world: &mut World, lost: usize, archive: Archive) -> String {
-    let server = &mut world.servers[lost];
+    let server = &world.servers[lost];
     let mut reports = String::new();
     for group in &server.groups {
         let mut command = server.site.nodes[0].command("recover");
@@ -156,8 +143,13 @@ async fn recover_groups(world: &mut World, lost: usize, archive: Archive) -> Str
         let report = output(command).await;
         reports += &report.unwrap_or_else(|error| panic!("the recovery of {group} failed: {error}"));
     }
+    start_again(world, lost).await;
+    reports
+}
+
+async fn start_again(world: &mut World, lost: usize) {
+    let server = &mut world.servers[lost];
     server.lost = CancellationToken::new();
     server.recover().await;
     world.await_fleet().await;
-    reports
 }
