@@ -157,7 +157,7 @@ async fn check_tenants(fixture: &Fixture) {
     let secret: Json = serde_json::from_slice(&secret).expect("JSON");
     assert_eq!(get(client, "/tenant/webhooks/out/secret").await, secret);
     let report = fixture.orion(&["rollout", "report", "title"]).await;
-    assert!(report.contains("completed"), "{report}");
+    assert_eq!(report.matches("migrated").count(), 3, "{report}");
 
     fixture.db(&["undrop", "gone"]).await;
     for name in ["tenant", "gone"] {

@@ -86,6 +86,8 @@ pub struct Server {
     pub lost: CancellationToken,
     /// How often it has recovered from a fault.
     pub recoveries: usize,
+    /// Whether one of its groups has ended.
+    pub has_ended_group: bool,
 }
 
 impl Server {
@@ -105,6 +107,7 @@ impl Server {
             groups,
             lost: CancellationToken::new(),
             recoveries: 0,
+            has_ended_group: false,
         };
         server.calm_store();
         for group in &server.groups[1..] {

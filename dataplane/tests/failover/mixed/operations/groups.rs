@@ -193,6 +193,7 @@ pub async fn end(world: &mut World) {
     until("the group ends", end, |it| it.ended).await;
     server.create_group(&next).await;
     server.groups[1] = next;
+    server.has_ended_group = true;
     world.model.pass(&ending, &home, |_| true);
     world.await_fleet().await;
 }

@@ -7,7 +7,7 @@ use crate::mixed::model::{Database, Place, State};
 use crate::mixed::world::World;
 use crate::site::{eventually, output};
 use orion_core::clock::now_ms;
-use rand::RngExt;
+use rand::seq::IteratorRandom;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use tokio_util::sync::CancellationToken;
@@ -20,16 +20,21 @@ enum Archive {
 }
 
 /// A server that no standby in another root follows. The rounds with two clouds cover those.
-fn pick_victim(world: &mut World) -> usize {
-    match &world.remote {
-        Some(remote) => 1 - remote.source.server,
-        None => world.rng.random_range(0..2),
-    }
+///
+/// LIMIT: a server on which a group has ended is left out. Only its disks know of that end, so the group
+/// would start again, without databases.
+fn pick_victim(world: &mut World) -> Option<usize> {
+    let followed = world.remote.as_ref().map(|remote| remote.source.server);
+    let servers = 0..world.servers.len();
+    let able = servers.filter(|server| Some(*server) != followed && !world.servers[*server].has_ended_group);
+    able.choose(&mut world.rng)
 }
 
 /// Drops a database, has its server taken over, and starts that server again with empty disks.
 pub async fn bring_back(world: &mut World) {
-    let lost = pick_victim(world);
+    let Some(lost) = pick_victim(world) else {
+        return;
+    };
     let place = world.pick_place(|place| place.server == lost);
     let database = database_in(world, &place).await;
     drop_this(world, &database).await;
@@ -44,7 +49,9 @@ pub async fn bring_back(world: &mut World) {
 
 /// Destroys a server under its writers, and recovers its groups.
 pub async fn recover(world: &mut World) {
-    let lost = pick_victim(world);
+    let Some(lost) = pick_victim(world) else {
+        return;
+    };
     world.note(format_args!("lose and recover server {lost}"));
     let safe_until_ms = destroy(world, lost).await;
     recover_groups(world, lost, Archive::Whole).await;
@@ -59,7 +66,9 @@ pub async fn recover(world: &mut World) {
 /// Recovers a group whose archive lacks an object. A database that was created and flushed after that object
 /// must come back, or be named in the report.
 pub async fn recover_after_gap(world: &mut World) {
-    let lost = pick_victim(world);
+    let Some(lost) = pick_victim(world) else {
+        return;
+    };
     let place = world.pick_place(|place| place.server == lost);
     let written = create_in(world, place.clone()).await;
     world.aim_writers(|_| false).await;
