@@ -516,7 +516,9 @@ async fn check_purged(world: &mut World, database: &Database, has_branches: bool
     );
 
     let mut left = world.root.files("");
-    left.retain(|file| *file != key);
+    // The tokens for this id need this record to find a later life of the database.
+    let life = world.root.object(&format!("undropped/{}", database.id));
+    left.retain(|file| *file != key && *file != life);
     left.retain(|file| file.to_string_lossy().contains(&database.id.to_string()));
     // Its branches keep the bases that they use, and the record of those.
     let is_of_base = |part: &std::ffi::OsStr| {
