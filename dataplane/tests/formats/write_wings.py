@@ -211,7 +211,7 @@ def write_to_log(server: Server) -> None:
     server.http("POST /v1/transaction", {"databases": together})
     step = {"database": "services", "statements": ["INSERT INTO note VALUES ('saga')"]}
     server.http("PUT /services/sagas/order?wait_ms=30000", {"steps": [step]})
-    server.run("db", "export", "--all", "lake", "--format", "iceberg", "--prefix", "tenant")
+    server.run("db", "export", "--all", "lake", "--format", "parquet", "--prefix", "tenant")
     server.run("db", "drop", "gone")
 
 

@@ -175,23 +175,20 @@ async fn check_tenants(fixture: &Fixture) {
     }
 }
 
-/// An export continues the tables that the earlier release has begun.
+/// An export continues the datasets that the earlier release has begun.
 async fn check_lake(fixture: &Fixture) {
     let lake = fixture.dir.path().join("lake");
-    let metadata = || {
-        let files = std::fs::read_dir(lake.join("event/metadata"));
-        files.expect("the table exists").count()
-    };
-    let before = metadata();
+    let exported = || std::fs::read(lake.join("event/tenant.parquet")).expect("the dataset exists");
+    let before = exported();
     let insert = fixture.node.run("tenant", "INSERT INTO event (id) VALUES (3)");
     insert.await.expect("inserted");
     let lake = lake.to_str().expect("a path");
     fixture
         .db(&[
-            "export", "--all", lake, "--format", "iceberg", "--prefix", "tenant",
+            "export", "--all", lake, "--format", "parquet", "--prefix", "tenant",
         ])
         .await;
-    assert!(metadata() > before);
+    assert_ne!(exported(), before);
 }
 
 async fn get(client: &Client, path: &str) -> Json {
