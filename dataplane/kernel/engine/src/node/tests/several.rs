@@ -501,7 +501,8 @@ async fn a_leader_that_stops_archives_what_it_acknowledged() {
 async fn a_new_member_makes_no_gap_in_the_archive() {
     let dir = tempfile::tempdir().expect("a folder");
     let addresses = [free_address(), free_address()];
-    let options = |number| options_of(dir.path(), &addresses, number);
+    // The first node lists only itself, so it serves before the second one joins.
+    let options = |number: usize| options_of(dir.path(), &addresses[..=number], number);
     let first = Node::start(options(0)).await.expect("starts");
     // Nothing is archived while the test checks.
     first.home.archivers.end().await;
@@ -540,8 +541,7 @@ async fn a_new_member_makes_no_gap_in_the_archive() {
 async fn an_idle_group_archives_all_that_members_applied() {
     let dir = tempfile::tempdir().expect("a folder");
     let addresses = [free_address(), free_address()];
-    let mut nodes = Vec::new();
-    for number in 0..2 {
+    let options = |number| {
         let mut options = options_of(dir.path(), &addresses, number);
         options.archive = Some(archive::Options {
             interval: Duration::from_millis(20),
@@ -549,8 +549,9 @@ async fn an_idle_group_archives_all_that_members_applied() {
             quiet: Duration::from_millis(200),
             ..archive::Options::default()
         });
-        nodes.push(Node::start(options).await.expect("starts"));
-    }
+        options
+    };
+    let nodes = group_of((0..2).map(options)).await;
     let first = leader(&nodes).await;
     let made = first.create(None, "app", Default::default(), None).await;
     made.expect("created");
