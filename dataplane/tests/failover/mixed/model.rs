@@ -1,7 +1,7 @@
 //! The [`Model`]: the databases that the servers must have.
 
 use super::ledger::Ledger;
-use orion_api::admin::{self, Durability};
+use orion_api::admin::{self, Durability, RestoreSource};
 use orion_api::{DatabaseId, DatabaseName, GroupName};
 use orion_core::clock::now_ms;
 use std::collections::{BTreeMap, BTreeSet};
@@ -111,6 +111,15 @@ impl Model {
     pub fn free_name(&self) -> DatabaseName {
         let mut names = (0..).map(|number| crate::site::name(&format!("db{number}")));
         names.find(|name| self.is_free(name)).expect("a name")
+    }
+
+    /// How a request selects a dropped database. A name selects only the last one that was dropped under it.
+    pub fn source_of_undrop(&self, dropped: &Database) -> RestoreSource {
+        let has_had_name = |other: &&Database| other.name == dropped.name && !other.is_live();
+        match self.databases.iter().rfind(has_had_name) {
+            Some(last) if last.id == dropped.id => RestoreSource::Dropped(dropped.name.clone()),
+            _ => RestoreSource::Id(dropped.id),
+        }
     }
 
     /// Passes the databases of a group that are `wanted` to another group.

@@ -195,13 +195,7 @@ pub async fn undrop(world: &mut World) {
 /// Returns the new database.
 pub async fn undrop_this(world: &mut World, database: &Database) -> Database {
     world.note(format_args!("undrop {database}"));
-    let mut all = world.model.databases.iter();
-    let last = all.rfind(|it| it.name == database.name && !it.is_live());
-    // A name selects only the last database that was dropped under it.
-    let source = match last.is_some_and(|it| it.id == database.id) {
-        true => RestoreSource::Dropped(database.name.clone()),
-        false => RestoreSource::Id(database.id),
-    };
+    let source = world.model.source_of_undrop(database);
     let undropped = copy(world, database, source, None).await;
     let undropped = world.model.get_mut(undropped.id);
     if undropped.name == database.name {

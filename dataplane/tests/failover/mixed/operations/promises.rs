@@ -88,13 +88,17 @@ async fn restored_rows(
 ) -> Result<Vec<i64>, String> {
     let admin = world.server_of(database).site.admin();
     let key = OperationId::new_v4();
+    let source = match time_ms {
+        None => world.model.source_of_undrop(database),
+        Some(_) => RestoreSource::Id(database.id),
+    };
     // The request names no group, so a fleet must find the source by itself.
     let request = StartRestore {
         database: CreateDatabase {
             idempotency_key: Some(key.to_string()),
             ..CreateDatabase::named(name(&format!("promised-{key}")))
         },
-        source: RestoreSource::Id(database.id),
+        source,
         time_ms,
         version: None,
         copy: true,
