@@ -126,6 +126,8 @@ impl<T> Checked<T> {
 struct Owned {
     id: DatabaseId,
     group: GroupName,
+    /// The incarnation of that group that owns the database. A route to a whole group has none.
+    incarnation: Option<Incarnation>,
     /// Whether the database has moved from that group to another root, so that the group only forwards.
     has_left_root: bool,
 }
@@ -133,10 +135,17 @@ struct Owned {
 #[derive(Clone)]
 enum Address {
     Url(String),
-    /// The group is lost, and this one takes its databases.
-    Successor(GroupName),
+    /// This incarnation of the group is lost, and that group takes its databases.
+    Successor(Incarnation, GroupName),
     /// The group is not in the fleet.
     Outside,
+}
+
+impl Address {
+    /// Whether this is about a lost group that has started again, and has got the database since.
+    fn predates(&self, owned: &Owned) -> bool {
+        matches!(self, Address::Successor(lost, _) if owned.incarnation.is_some_and(|owning| owning.0 > lost.0))
+    }
 }
 
 impl Directory {
@@ -235,6 +244,7 @@ impl Directory {
         let owned = Owned {
             id: DatabaseId::from_bytes([0; 16]),
             group: group.clone(),
+            incarnation: None,
             has_left_root: false,
         };
         self.to("", &owned, need).await
@@ -407,6 +417,7 @@ impl Directory {
             Ok(owner.map(|owner| Owned {
                 id,
                 group: owner.group,
+                incarnation: Some(owner.incarnation),
                 has_left_root,
             }))
         };
@@ -431,8 +442,13 @@ impl Directory {
             if self.local.get(&group).is_some_and(|it| it.superseded().is_none()) {
                 break;
             }
-            match self.address(&group, need).await? {
-                Address::Successor(successor) => group = successor,
+            let address = if group == owned.group {
+                self.address_of_owner(owned, need).await?
+            } else {
+                self.address(&group, need).await?
+            };
+            match address {
+                Address::Successor(_, successor) => group = successor,
                 Address::Outside => break,
                 Address::Url(url) => {
                     let id = owned.id;
@@ -449,6 +465,25 @@ impl Directory {
             }
         }
         Ok(None)
+    }
+
+    /// A new database of a returned group must not be sought at the group's successor, which would call it
+    /// missing.
+    async fn address_of_owner(&self, owned: &Owned, need: Need) -> Result<Address, Error> {
+        let group = &owned.group;
+        let known = self.address(group, need).await?;
+        if !known.predates(owned) {
+            return Ok(known);
+        }
+        self.addresses.remove(group);
+        let read = self.address(group, need).await?;
+        if read.predates(owned) {
+            let message = format!(
+                "group \"{group}\" has started again, and has not reported its address yet; nothing was done"
+            );
+            return Err(Error::new(Code::Unavailable, message));
+        }
+        Ok(read)
     }
 
     async fn address(&self, group: &GroupName, need: Need) -> Result<Address, Error> {
@@ -487,11 +522,14 @@ impl Directory {
             let Some(report) = self.reports.get(group).await? else {
                 return Ok(Address::Outside);
             };
-            let successor = match self.chains.taken(group, Incarnation(report.incarnation)).await? {
+            let incarnation = Incarnation(report.incarnation);
+            let successor = match self.chains.taken(group, incarnation).await? {
                 Some(taking) => self.chains.successor(&taking).await?,
                 None => None,
             };
-            Ok(successor.map_or(Address::Url(report.url), Address::Successor))
+            Ok(successor.map_or(Address::Url(report.url), |successor| {
+                Address::Successor(incarnation, successor)
+            }))
         };
         // The budget does not apply, because a flood of missing names must not hide a failover.
         bounded(read).await
